@@ -183,6 +183,10 @@ func (m *testNode) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte
 	return m.engine.Read(ctx, spec, buf)
 }
 
+func (m *testNode) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
+	return m.engine.Size(id, r)
+}
+
 // versionIn holds on to the engine, because the simulated network may still run a handler while the node closes.
 func (m *testNode) versionIn(engine *storage.Engine) func(row.StorageID, vnodes.Range) (uint64, error) {
 	return func(id row.StorageID, r vnodes.Range) (uint64, error) {

@@ -72,3 +72,16 @@ func ParseHostID(s string) (h HostID, err error) {
 
 // Share returns the range's share of the ring, from 0 to 1.
 func (r Range) Share() float64 { return float64(uint64(r.End)-uint64(r.Start)) / (1 << 63) / 2 }
+
+// Split cuts a range of tokens into n parts of equal width, or into single tokens if it has fewer. The range doesn't wrap.
+func (r Range) Split(n uint64) []Range {
+	tokens := uint64(r.End) - uint64(r.Start)
+	n = max(1, min(n, tokens))
+	parts := make([]Range, n)
+	for i := range n {
+		start := uint64(r.Start) + i*(tokens/n)
+		parts[i] = Range{Start: Token(start), End: Token(start + tokens/n)}
+	}
+	parts[n-1].End = r.End
+	return parts
+}

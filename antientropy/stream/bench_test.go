@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -51,9 +52,8 @@ func BenchmarkCompare(b *testing.B) {
 	s, _ := k.session()
 	root := func(b *testing.B, store Store) {
 		local := scanner{store: store, table: s.Table, now: s.Now, left: -1}
-		var out Outcome
-		if _, err := s.root(b.Context(), &local, &out); err != nil || out.Items != benchRows {
-			b.Fatal(out.Items, err)
+		if _, items, err := s.root(b.Context(), &local); err != nil || items != benchRows {
+			b.Fatal(items, err)
 		}
 	}
 	read := &pages{from: k.nodes[0].engine}
@@ -74,3 +74,5 @@ func (*pages) IsSeries(row.StorageID) bool { return false }
 func (*pages) ReadPieces(context.Context, *storeapi.ReadSpec, storeapi.PieceVisitor) (int, *row.Position, error) {
 	return 0, nil, errors.ErrUnsupported
 }
+
+func (*pages) Size(row.StorageID, vnodes.Range) (uint64, error) { return 0, nil }

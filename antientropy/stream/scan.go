@@ -20,6 +20,8 @@ import (
 type Store interface {
 	seriesStore
 	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
+	// Size estimates the bytes of a range on disk.
+	Size(row.StorageID, vnodes.Range) (uint64, error)
 }
 
 var (

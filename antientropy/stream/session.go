@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,13 +11,18 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
+
+// sliceBytes is the least size on disk of the slices in which a large range is compared.
+var sliceBytes = sizes.Vary[uint64]("stream.sliceBytes", 8<<20, 1<<10)
 
 // Session compares one token range of one table between this node and the other owners, and makes them equal.
 //
 // Outline (DESIGN.md has the reasons):
 //
+//	slice    a large range is compared slice by slice, each by the following steps
 //	root     this node reads its range once and cuts it into even pieces; each peer answers the sums of the same pieces
 //	descend  a piece that differs is cut finer: evenly by tokens, or inside large partitions at this node's own rows (pair.go)
 //	settle   pieces of a few items wait a moment, since a write on its way makes replicas differ too
@@ -96,6 +102,36 @@ func (o *Outcome) Agreed() bool { return len(o.Failed) == 0 }
 // Run compares with each peer. A peer that fails is left out and named in the outcome; an error means that this node itself can't go on.
 func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 	out := &Outcome{Failed: map[vnodes.HostID]error{}}
+	if len(peers) == 0 {
+		return out, nil
+	}
+	spans, err := s.slices()
+	if err != nil {
+		return out, &ownError{err}
+	}
+	for _, span := range spans {
+		slice := *s
+		slice.Range = span
+		if err := slice.compare(ctx, peers, out); err != nil {
+			return out, err
+		}
+		peers = slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return out.Failed[p.ID] != nil })
+	}
+	return out, nil
+}
+
+// slices cuts the range into parts of about sliceBytes. The peers read a part right after this node, so few writes fall
+// in between. Each such write makes a piece differ, which all replicas then read again.
+func (s *Session) slices() ([]vnodes.Range, error) {
+	if s.Ordered || s.Range.HasKeys() {
+		return []vnodes.Range{s.Range}, nil
+	}
+	size, err := s.Store.Size(s.Table, s.Range)
+	return s.Range.Split(size / sliceBytes), err
+}
+
+// compare runs the session on its whole range at once, and adds the result to out.
+func (s *Session) compare(ctx context.Context, peers []Peer, out *Outcome) error {
 	pairs := make([]*pair, 0, len(peers))
 	local := scanner{store: s.Store, table: s.Table, now: s.Now, pace: s.Pace, left: -1}
 	defer func() {
@@ -109,19 +145,21 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 		pairs = append(pairs, &pair{s: s, peer: peer, remote: remote{s: s, peer: peer.Addr}, scan: scan})
 	}
 	var root []merkle.Sum
+	earlierItems := out.Items
 	for i, p := range pairs {
-		var err error
 		if root == nil {
-			if root, err = s.root(ctx, &local, out); err != nil {
-				return out, err
+			sums, items, err := s.root(ctx, &local)
+			if err != nil {
+				return err
 			}
+			root, out.Items = sums, earlierItems+items
 		}
 		if p.root == nil && p.failed == nil {
 			askRoots(ctx, pairs[i:], len(root))
 		}
 		if err := p.compare(ctx, root, pairs[i+1:]); err != nil {
 			if err := s.blame(ctx, out, p.peer, err); err != nil {
-				return out, err
+				return err
 			}
 		}
 		if len(p.gained) == 0 {
@@ -137,12 +175,12 @@ func (s *Session) Run(ctx context.Context, peers []Peer) (*Outcome, error) {
 			}
 			if err := earlier.again(ctx, p.gained); err != nil {
 				if err := s.blame(ctx, out, earlier.peer, err); err != nil {
-					return out, err
+					return err
 				}
 			}
 		}
 	}
-	return out, awaitOwnReads(ctx, &local, pairs)
+	return awaitOwnReads(ctx, &local, pairs)
 }
 
 // awaitOwnReads returns once all that a session has read on this node is durable.
@@ -186,8 +224,8 @@ func (s *Session) blame(ctx context.Context, out *Outcome, peer Peer, err error)
 	return nil
 }
 
-// root reads this node's range and gives the sums of its first cut.
-func (s *Session) root(ctx context.Context, local *scanner, out *Outcome) ([]merkle.Sum, error) {
+// root reads this node's range and gives the sums of its first cut, and the number of its items.
+func (s *Session) root(ctx context.Context, local *scanner) ([]merkle.Sum, uint64, error) {
 	iv := merkle.OfRange(s.Range, merkle.MaxRoot)
 	var parts []merkle.Part // those that hold anything: most ranges are small
 	walker := iv.Walk(0)
@@ -199,17 +237,16 @@ func (s *Session) root(ctx context.Context, local *scanner, out *Outcome) ([]mer
 		add(&parts[len(parts)-1].Sum, it)
 	})
 	if err != nil {
-		return nil, &ownError{err}
+		return nil, 0, &ownError{err}
 	}
 	var all merkle.Sum
 	for i := range parts {
 		all.Join(parts[i].Sum)
 	}
-	out.Items = all.Items
 	if iv.Pieces() == 1 {
-		return []merkle.Sum{all}, nil
+		return []merkle.Sum{all}, all.Items, nil
 	}
-	return merkle.Fold(parts, merkle.MaxRoot, merkle.RootPieces(all)), nil
+	return merkle.Fold(parts, merkle.MaxRoot, merkle.RootPieces(all)), all.Items, nil
 }
 
 // apply writes here and waits until it is durable.

@@ -190,13 +190,10 @@ func (r *route) parts() []route {
 			*found = stream.Summary{NoPaxosState: found.NoPaxosState} // its sum is that of the whole range
 		}
 	}
-	parts, width := make([]route, n), (uint64(r.span.End)-uint64(r.span.Start))/n
-	for i := range n {
+	parts := make([]route, n)
+	for i, span := range r.span.Split(n) {
 		task := *r.streamTask
-		task.span.Start = vnodes.Token(uint64(r.span.Start) + i*width)
-		if i < n-1 {
-			task.span.End = vnodes.Token(uint64(task.span.Start) + width)
-		}
+		task.span = span
 		parts[i] = route{streamTask: &task, sources: sources, neighbor: r.neighbor, follows: r.follows}
 	}
 	return parts
