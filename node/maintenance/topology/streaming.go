@@ -29,11 +29,12 @@ var (
 
 const topologyJob = "topology"
 
-// setMoveUrgency gives sources and targets a larger share while they restore the replicas of a lost member.
+// setMoveUrgency gives sources and targets a larger share while they restore the replicas of a lost member. A move is
+// also as urgent as repair: the ranges that move can't be repaired, and a new node is the cure for an overloaded cluster.
 func setMoveUrgency(s *sched.Scheduler, st *metalog.State) {
-	urgency := 0
+	urgency := s.Urgency(stream.RepairJob)
 	if slices.ContainsFunc(st.Ring.Nodes(), isRemoving) {
-		urgency = sched.RecoveryUrgency
+		urgency = max(urgency, sched.RecoveryUrgency)
 	}
 	s.SetUrgency(topologyJob, urgency)
 	s.SetUrgency(stream.Streaming.Owner, urgency)

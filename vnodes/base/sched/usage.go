@@ -140,6 +140,14 @@ func (s *Scheduler) SetUrgency(job string, urgency int) {
 	}
 }
 
+// Urgency returns what SetUrgency has set for a job.
+func (s *Scheduler) Urgency(job string) int {
+	if s == nil {
+		return 0
+	}
+	return int(s.accounts.of(Tag{Class: Maintenance, Owner: job}).urgency.Load())
+}
+
 // Usage is the time of one class and owner since the node started.
 type Usage struct {
 	Class   Class
