@@ -92,9 +92,11 @@ type policy struct {
 	excess   time.Duration // recent time of slices, beyond what leaves most of a core free
 	excessAt time.Duration
 
-	polled  time.Duration // when the last round was
-	granted time.Duration // for each core, in the last round
-	delay   time.Duration // before the last round
+	polled time.Duration // when the last round was
+	// owed is how much of its guaranteed time the queue has not got, for each core. It is negative on a node with spare
+	// capacity, so that a single stall makes no slice longer.
+	owed      time.Duration
+	guarantee float64 // of the first waiter in the last round
 
 	overQuota          time.Duration
 	quotaAt, quotaUsed time.Duration
@@ -120,7 +122,20 @@ func (p *policy) lullSlice(now time.Duration) time.Duration {
 func (p *policy) worked(now, used time.Duration) {
 	drained := time.Duration(float64(min(now-p.excessAt, memory)) * (float64(p.cores) - 0.75))
 	p.excess, p.excessAt = min(max(p.excess+used-drained, 0), 4*p.slice(now)), now
+	p.repay(used)
 }
+
+// repay notes time that queued work has used.
+func (p *policy) repay(used time.Duration) {
+	perCore := float64(used) / float64(p.cores)
+	if p.queue.len() > 0 { // the dispatcher has waited for this work, and round has counted that as a delay
+		perCore *= 1 + p.guarantee
+	}
+	p.owed = max(p.owed-time.Duration(perCore), -maxSlice)
+}
+
+// behind reports whether the queue has got less than its guaranteed part.
+func (p *policy) behind() bool { return p.owed > 0 }
 
 // first returns the waiter whose turn is next. REQUIRES: the queue is not empty.
 func (p *policy) first() *waiter { return p.queue.first().(*waiter) }
@@ -156,16 +171,15 @@ func (p *policy) push(now time.Duration, w *waiter) {
 
 // round removes the waiters that run now, and appends them to chosen. waited is how long it took to find a free core.
 //
-// A round normally grants one slice. If work outside the queue has kept the cores busy before two rounds in a row, it
-// grants more, so that the queue keeps its guaranteed part. REQUIRES: the queue is not empty.
+// A round normally grants one slice. While the queue is behind, it grants what is owed. REQUIRES: the queue is not empty.
 func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
-	delay := max(waited-p.granted, 0)
-	owed := min(time.Duration(float64(min(delay, p.delay))*guaranteed(p.first().tag)), maxSlice)
-	slice := max(p.slice(now), owed)
+	p.guarantee = guaranteed(p.first().tag)
+	p.owed = min(p.owed+time.Duration(float64(waited)*p.guarantee), maxSlice)
+	slice := max(p.slice(now), p.owed)
 	if p.first().tag.Class == Maintenance {
 		slice = max(slice, p.lullSlice(now))
 	}
-	budget := max(slice, owed*time.Duration(p.cores))
+	budget := max(slice, p.owed*time.Duration(p.cores))
 	var spent time.Duration
 	for p.queue.len() > 0 {
 		w := p.first()
@@ -179,13 +193,13 @@ func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
 		}
 		p.queue.pop()
 		p.queue.charge(&w.path, w.cost)
+		if w.tag.Class == Short { // a task reports its time when its slice ends
+			p.repay(w.cost)
+		}
 		spent += w.cost
 		chosen = append(chosen, w)
 	}
-	p.delay, p.granted, p.polled = delay, min(spent, slice), now
-	if p.queue.len() == 0 {
-		p.granted = 0 // the next wait begins after this work
-	}
+	p.polled = now
 	return chosen
 }
 

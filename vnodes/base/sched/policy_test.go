@@ -18,6 +18,7 @@ type load struct {
 	step        time.Duration // between checkpoints, or of one short request
 	think       time.Duration // between a stream's runs
 	from        time.Duration
+	blocksAfter time.Duration // in half of its slices; 0: never
 
 	cpu, longestWait time.Duration
 }
@@ -26,6 +27,7 @@ type load struct {
 type machine struct {
 	cores    int
 	unqueued time.Duration
+	bursts   bool // only before every second round
 }
 
 const simulated = 4 * time.Second
@@ -49,9 +51,15 @@ func (m machine) run(loads ...*load) {
 		}
 	}
 	free := make([]time.Duration, m.cores)
-	for last := time.Duration(0); last < simulated; {
+	for last, rounds := time.Duration(0), 0; last < simulated; rounds++ {
 		slices.Sort(free)
 		now := max(free[0]+m.unqueued, last)
+		if m.bursts && rounds%2 == 0 {
+			now = max(free[0], last)
+		}
+		if m.unqueued > 0 {
+			p.hurriedUntil = now + memory
+		}
 		outside = slices.DeleteFunc(outside, func(s *stream) bool {
 			if s.due <= now {
 				s.cost = s.step
@@ -67,7 +75,11 @@ func (m machine) run(loads ...*load) {
 			s, used := of[w], w.cost
 			if w.tag.Class != Short {
 				used += time.Duration(random.Int64N(int64(s.step) + 1))
+				if s.blocksAfter > 0 && random.IntN(2) == 0 {
+					used = s.blocksAfter
+				}
 				p.queue.charge(&w.path, used-w.cost)
+				p.worked(now, used)
 			}
 			s.cpu, s.longestWait = s.cpu+used, max(s.longestWait, free[0]-s.due)
 			free[0] += used
@@ -147,9 +159,30 @@ func TestHolderOfLocksPassesItsRole(t *testing.T) {
 // A lone client's requests, and the writes of other nodes, never queue.
 func TestUnqueuedWorkStarvesNoClass(t *testing.T) {
 	for tag, want := range map[Tag]float64{{Class: Bulk}: 1.0 / 5, {Class: Maintenance}: 1.0 / 9, {Class: Maintenance, Urgency: MaxUrgency}: 0.5} {
-		l := &load{tag: tag, streams: 2}
-		machine{cores: 1, unqueued: 10 * time.Millisecond}.run(l)
-		near(t, fmt.Sprintf("the share of %+v", tag), float64(l.cpu)/float64(simulated), want)
+		for _, bursts := range []bool{false, true} {
+			for _, blocksAfter := range []time.Duration{0, request} {
+				l := &load{tag: tag, streams: 2, blocksAfter: blocksAfter}
+				machine{cores: 1, unqueued: 4 * time.Millisecond, bursts: bursts}.run(l)
+				near(t, fmt.Sprintf("the share of %+v, with bursts %t and blocking after %v", tag, bursts, blocksAfter),
+					float64(l.cpu)/float64(simulated), want)
+			}
+		}
+	}
+}
+
+func TestOneStallMakesNoSliceLonger(t *testing.T) {
+	p, tag := &policy{cores: 2, hurriedUntil: simulated}, Tag{Class: Maintenance, Urgency: MaxUrgency}
+	for i := range 1000 {
+		now, waited := time.Duration(i)*time.Millisecond, request
+		if i == 999 {
+			waited = 15 * time.Millisecond
+		}
+		p.hurriedUntil = now + memory
+		p.push(now, &waiter{tag: tag, path: pathOf(tag, Level{})})
+		slice := p.round(now, waited, nil)[0].cost
+		if p.worked(now, slice); slice != p.slice(now) {
+			t.Fatalf("slice %d takes %v", i, slice)
+		}
 	}
 }
 

@@ -203,7 +203,7 @@ func (s *Scheduler) wait(ctx context.Context, now time.Duration, tag Tag, cost t
 	s.mu.push(now, w)
 	if !s.mu.dispatching {
 		s.mu.dispatching = true
-		go s.dispatch(tag.Class != Short && s.mu.hurried(now))
+		go s.dispatch(tag.Class != Short && s.mu.hurried(now) && !s.mu.behind())
 	}
 	s.mu.Unlock()
 	select {
@@ -218,7 +218,7 @@ func (s *Scheduler) wait(ctx context.Context, now time.Duration, tag Tag, cost t
 }
 
 // dispatch releases a round of waiters whenever a core is free, until none is left. polite says that a task is first
-// in the queue, and that the node serves short requests.
+// in the queue, that the node serves short requests, and that the queue is not behind.
 func (s *Scheduler) dispatch(polite bool) {
 	var room [8]*waiter
 	for more := true; more; {
@@ -227,7 +227,7 @@ func (s *Scheduler) dispatch(polite bool) {
 		chosen := s.mu.round(now, now-began, room[:0])
 		more = s.mu.queue.len() > 0
 		s.mu.dispatching = more
-		polite = more && s.mu.first().tag.Class != Short && s.mu.hurried(now)
+		polite = more && s.mu.first().tag.Class != Short && s.mu.hurried(now) && !s.mu.behind()
 		s.mu.Unlock()
 		for _, w := range chosen {
 			if w.tag.Class == Short {
@@ -245,7 +245,7 @@ func (s *Scheduler) awaitCore(before time.Duration, polite bool) time.Duration {
 		s.o.Yield(polite)
 		s.mu.Lock()
 		now := s.now()
-		busy := s.requestsCame(now) && now-before > idleYield
+		busy := s.requestsCame(now) && now-before > idleYield && !s.mu.behind()
 		if s.shortWaiting.Load() > 0 || yields == maxYields { // the queue's order decides
 			return now
 		}
