@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/window"
 )
 
@@ -149,8 +150,10 @@ func InWindow(ctx context.Context, t rpc.Transport, to vnodes.HostID, call func(
 	begun := time.Now()
 	err = call()
 	latency, roundTrip := time.Since(begun), t.RoundTrip(to)
+	// Busy cores delay pings too, so that every peer seems distant. More ranges at once would only hold more memory.
+	saturated := sched.From(ctx).Scheduler().Saturated()
 	w.change(func() {
-		if p.inFlight--; err != nil {
+		if p.inFlight--; err != nil || saturated {
 			p.Failed()
 		} else {
 			p.Answered(latency, roundTrip)

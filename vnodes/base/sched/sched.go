@@ -105,6 +105,16 @@ func (s *Scheduler) Hurried() bool {
 	return s.hurried.Load()
 }
 
+// Saturated reports whether long work gets less than its guaranteed part of the cores.
+func (s *Scheduler) Saturated() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.behind()
+}
+
 // requestsCame reports whether short requests were served since the last call. REQUIRES: mu.
 func (s *Scheduler) requestsCame(now time.Duration) bool {
 	came := s.served.Swap(false)
