@@ -22,7 +22,7 @@ import (
 const (
 	garbagePercent = 16
 	slackBytes     = 192 << 20
-	slackShare     = 2 // of the memory that there is, at most: GOMEMLIMIT counts it, too
+	slackShare     = 2 // of the memory that there is, at most
 )
 
 // Heap profiles sample one allocation in heapProfileRate bytes. Go's default would cost a SQL scan 2% of its time.
@@ -31,6 +31,15 @@ const defaultProfileRate, heapProfileRate = 512 << 10, 8 << 20
 // slack is never touched: it takes address space, no memory. The collector counts it.
 var slack []byte
 
+// slackFor returns the size of the slack. GOMEMLIMIT counts the slack and is never raised, so the slack then takes only
+// what the node would otherwise leave to the kernel.
+func slackFor(machine hardware.Machine, fixedLimit bool) int64 {
+	if fixedLimit {
+		return min(slackBytes, machine.Memory-machine.Shares().Process)
+	}
+	return min(slackBytes, machine.Memory/slackShare)
+}
+
 // BoundGarbage is called once, by a process that is a node: before Start, which fills the heap.
 // GOGC and GOMEMLIMIT override what it sets.
 func BoundGarbage() {
@@ -38,7 +47,7 @@ func BoundGarbage() {
 		runtime.MemProfileRate = heapProfileRate
 	}
 	machine := hardware.Local()
-	slack = make([]byte, min(slackBytes, machine.Memory/slackShare))
+	slack = make([]byte, slackFor(machine, os.Getenv("GOMEMLIMIT") != ""))
 	processLimit.start(machine.Shares().Process + int64(len(slack)))
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)

@@ -66,3 +66,12 @@ func TestTheLimitStaysAboveLiveMemory(t *testing.T) {
 	runtime.KeepAlive(table)
 	collectUntil(func(limit int64) bool { return limit == target-outside })
 }
+
+func TestTheSlackLeavesAFixedLimitToTheNode(t *testing.T) {
+	for _, memory := range []int64{256 << 20, 512 << 20, 1 << 30, 8 << 30} {
+		machine := hardware.Machine{Memory: memory, Cores: 2}
+		if left := memory - slackFor(machine, true); left < machine.Shares().Process || left == memory {
+			t.Errorf("GOMEMLIMIT=%d leaves %d bytes, and the node's parts are sized for %d", memory, left, machine.Shares().Process)
+		}
+	}
+}
