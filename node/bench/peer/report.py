@@ -2,7 +2,8 @@
 
 Each section replaces only its own table, as soon as it ends. The section requests also writes the chart and the table
 in README.md. A section that fails keeps its old table, the others still run, and the exit status is 1.
-All sections take half an hour on two cores, and need 15 GB of disk and a machine that does nothing else.
+A run of all sections takes half an hour on two cores, and there are three. They need 15 GB of disk and a machine that
+does nothing else.
 """
 import argparse
 import contextlib
@@ -104,7 +105,7 @@ class Measurements:
         return result
 
 
-SECTIONS: dict[str, tuple[Callable[[Measurements], Json], Callable[[Json], str]]] = {
+SECTIONS: dict[str, tuple[Callable[[Measurements], Json], Callable[[list[Json]], str]]] = {
     "requests": (Measurements.requests, tables.requests), "sql": (Measurements.sql, tables.sql),
     "time-series": (Measurements.series, tables.series), "vector-search": (Measurements.vectors, tables.vectors)}
 
@@ -160,11 +161,11 @@ def replace(page: Path, name: str, text: str) -> None:
     progress(f"wrote {name} in {page}")
 
 
-def publish(out: Path, section: str, result: Json) -> None:
-    replace(out / PAGE, section, SECTIONS[section][1](result))
+def publish(out: Path, section: str, runs: list[Json]) -> None:
+    replace(out / PAGE, section, SECTIONS[section][1](runs))
     if section == "requests":
-        (out / "docs" / tables.CHART).write_text(tables.chart(result))
-        replace(out / README, "benchmarks", tables.headline(result))
+        (out / "docs" / tables.CHART).write_text(tables.chart(runs))
+        replace(out / README, "benchmarks", tables.headline(runs))
 
 
 def run_sections(args: argparse.Namespace, work: Path) -> tuple[Json, list[str]]:
@@ -179,12 +180,13 @@ def run_sections(args: argparse.Namespace, work: Path) -> tuple[Json, list[str]]
     for section in args.sections:
         file, begun = CACHE / ("quick" if args.quick else "full") / f"{section}.json", time.time()
         try:
-            if not args.saved:
-                progress(f"measuring {section}")
-                result = SECTIONS[section][0](measurements) | {"measured": measured}
+            runs: list[Json] = []
+            while not args.saved and len(runs) < args.runs:
+                progress(f"measuring {section}, run {len(runs) + 1} of {args.runs}")
+                runs.append(SECTIONS[section][0](measurements) | {"measured": measured})
                 file.parent.mkdir(parents=True, exist_ok=True)
-                file.write_text(json.dumps(result, indent=1))
-                progress(f"{section} took {time.time() - begun:.0f} s; its figures are in {file}")
+                file.write_text(json.dumps(runs, indent=1))
+                progress(f"{section} has taken {time.time() - begun:.0f} s; its figures are in {file}")
             results[section] = json.loads(file.read_text())
             publish(args.out, section, results[section])
             if section == "requests" and not tables.complete(results[section]):
@@ -203,14 +205,17 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="report", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sections", nargs="*", default=list(SECTIONS), help=f"some of {', '.join(SECTIONS)}; without any: all")
     parser.add_argument("--quick", action="store_true", help=f"try it with tiny sizes, and write to {CACHE / 'quick'}")
+    parser.add_argument("--runs", type=int, default=3, help="how often each section is measured (default: 3)")
     parser.add_argument("--out", type=absolute, help="write to copies of the pages in this folder")
     parser.add_argument("--binary", type=absolute, help="a build of the working tree; without it, one is made")
-    parser.add_argument("--saved", action="store_true", help="measure nothing, and write the tables from the last run")
+    parser.add_argument("--saved", action="store_true", help="measure nothing, and write the tables from the last runs")
     parser.add_argument("--addresses", default="127.0.26", help="the first three numbers of the servers' addresses")
     parser.add_argument("--json", action="store_true", help="also print all figures as JSON")
     args = parser.parse_intermixed_args()
     if unknown := set(args.sections) - set(SECTIONS):
         parser.error(f"unknown section {unknown.pop()}: choose from {', '.join(SECTIONS)}")
+    if args.runs < 1:
+        parser.error("--runs: expected 1 or more")
     args.out = args.out or (CACHE / "quick" if args.quick else ROOT)
     (args.out / "docs" / tables.CHART).parent.mkdir(parents=True, exist_ok=True)
     for page in PAGE, README:

@@ -1,8 +1,11 @@
-"""Turns the figures of report.py into Markdown tables and an SVG chart."""
+"""Turns the figures of report.py into Markdown tables and an SVG chart.
+
+A figure is the median of the runs. A ratio is taken within each run, and shown with its lowest and highest value.
+"""
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from statistics import geometric_mean
+from statistics import geometric_mean, median
 from typing import Any
 
 Json = dict[str, Any]
@@ -37,6 +40,18 @@ def ratio(n: float) -> str:
     return ABSENT if n <= 0 else f"{n:.2f}" if n < 10 else f"{n:.0f}"
 
 
+def middle(values: Iterable[float]) -> float:
+    """The median, or zero if a run did not measure the figure."""
+    ordered = sorted(values)
+    return median(ordered) if ordered[0] > 0 else 0
+
+
+def spread(ratios: Iterable[float]) -> str:
+    ordered = sorted(ratios)
+    text = ratio(middle(ordered))
+    return text if text == ABSENT or len(ordered) == 1 else f"{text} ({ratio(ordered[0])}–{ratio(ordered[-1])})"
+
+
 def count(n: int) -> str:
     return f"{n / 1e6:.3g} million" if n >= 1_000_000 else f"{n:,}"
 
@@ -56,28 +71,37 @@ def paragraphs(*texts: str) -> str:
     return "\n\n".join(text for text in texts if text)
 
 
-def stamp(result: Json) -> str:
-    return "Measured on {date} with nodedb {release} (commit {commit}), on {machine}.".format(**result["measured"])
+def stamp(runs: list[Json]) -> str:
+    times = "once" if len(runs) == 1 else f"{len(runs)} times"
+    return "Measured {times} on {date} with nodedb {release} (commit {commit}), on {machine}.".format(
+        times=times, **runs[-1]["measured"])
 
 
-def left_out(result: Json) -> str:
-    return listed("Left out, because it could not be installed", result["missing"])
+def left_out(runs: list[Json]) -> str:
+    return listed("Left out, because it could not be installed", sorted({name for run in runs for name in run["missing"]}))
+
+
+def in_all(runs: list[Json]) -> list[str]:
+    """The systems that every run has measured."""
+    return [name for name in runs[0]["systems"] if all(name in run["systems"] for run in runs)]
 
 
 @dataclass
 class Request:
-    """A row of the requests table. A side with failed operations counts as not measured."""
+    """A row of the requests table, with both sides of each run. A side with failed operations counts as not measured."""
 
     label: str
     headline: bool
-    ours: Json
-    peer: Json
+    runs: list[tuple[Json, Json]]
+
+    def ratios(self, figure: str) -> list[float]:
+        return [ours[figure] / peer[figure] if peer[figure] else 0 for ours, peer in self.runs]
 
     def ratio(self, figure: str) -> float:
-        return float(self.ours[figure] / self.peer[figure]) if self.peer[figure] else 0
+        return middle(self.ratios(figure))
 
     def both(self, figure: str, unit: float = 1) -> str:
-        return f"{number(self.ours[figure] / unit)} / {number(self.peer[figure] / unit)}"
+        return " / ".join(number(middle(run[side][figure] for run in self.runs) / unit) for side in (0, 1))
 
 
 def large_rows(result: Json) -> int:
@@ -85,51 +109,58 @@ def large_rows(result: Json) -> int:
     return max((int(r["operations"]) for r in results if r["workload"] == "fill"), default=0)
 
 
-def request_rows(result: Json) -> list[Request]:
-    rows = []
-    for cluster, workload, label, marked in REQUESTS:
-        row = next((r for r in result[cluster]["rows"] if r["workload"] == workload), None)
-        ours, peer = (row[side] if row and not row[side].get("failed") else NO_SIDE for side in ("nodedb", "peer"))
-        rows.append(Request(label.format(large=count(large_rows(result))), marked, ours, peer))
-    return rows
+def sides(comparison: Json, workload: str) -> tuple[Json, Json]:
+    row = next((r for r in comparison["rows"] if r["workload"] == workload), None)
+    ours, peer = (row[side] if row and not row[side].get("failed") else NO_SIDE for side in ("nodedb", "peer"))
+    return ours, peer
 
 
-def complete(result: Json) -> bool:
-    return not (result["one_node"]["failed"] or result["three_nodes"]["failed"])
+def request_rows(runs: list[Json]) -> list[Request]:
+    return [Request(label.format(large=count(large_rows(runs[0]))), marked, [sides(run[cluster], workload) for run in runs])
+            for cluster, workload, label, marked in REQUESTS]
 
 
-def gaps(result: Json) -> str:
-    return "" if complete(result) else "A dash means that the system could not be started, or that requests failed."
+def complete(runs: list[Json]) -> bool:
+    return not any(run["one_node"]["failed"] or run["three_nodes"]["failed"] for run in runs)
 
 
-def warm_up(comparison: Json) -> str:
+def gaps(runs: list[Json]) -> str:
+    return "" if complete(runs) else "A dash means that the system could not be started, or that requests failed."
+
+
+def warm_up(runs: list[Json], cluster: str) -> str:
     """How long Cassandra was under load before it was measured."""
-    seconds = sum(w["seconds"] for w in comparison.get("warmed", []) if w["system"] == comparison["peer"])
+    seconds = median(sum(w["seconds"] for w in run[cluster].get("warmed", []) if w["system"] == run[cluster]["peer"])
+                     for run in runs)
     return f"{seconds:.0f} s"
 
 
-def requests(result: Json) -> str:
-    rows = request_rows(result)
-    cells = [[r.label, r.both("ops_per_second"), ratio(r.ratio("ops_per_second")), r.both("cpu_us_per_op"),
-              ratio(r.ratio("cpu_us_per_op")), r.both("p99_us", 1000), ratio(r.ratio("p99_us"))] for r in rows]
+def requests(runs: list[Json]) -> str:
+    rows = request_rows(runs)
+    cells = [[r.label, r.both("ops_per_second"), spread(r.ratios("ops_per_second")), r.both("cpu_us_per_op"),
+              spread(r.ratios("cpu_us_per_op")), r.both("p99_us", 1000), spread(r.ratios("p99_us"))] for r in rows]
     return paragraphs(
         f"![Server CPU time per request, as a share of Cassandra's]({CHART})",
-        table([f"nodedb / Cassandra {result['cassandra']}", "requests per second", "ratio", "CPU per request, µs", "ratio",
+        table([f"nodedb / Cassandra {runs[0]['cassandra']}", "requests per second", "ratio", "CPU per request, µs", "ratio",
                "p99, ms", "ratio"], cells),
-        gaps(result),
+        gaps(runs),
         listed("Rows in which nodedb has the lower throughput", (r.label for r in rows if 0 < r.ratio("ops_per_second") < 1)),
         listed("Rows in which nodedb has the higher p99", (r.label for r in rows if r.ratio("p99_us") > 1)),
-        f"{stamp(result)} Cassandra's warm-up took {warm_up(result['one_node'])} on one node, before the fill, and "
-        f"{warm_up(result['three_nodes'])} on three.")
+        f"{stamp(runs)} Cassandra's warm-up took {warm_up(runs, 'one_node')} on one node, before the fill, and "
+        f"{warm_up(runs, 'three_nodes')} on three.")
 
 
-def headline(result: Json) -> str:
-    cells = [[r.label, r.both("ops_per_second"), r.both("cpu_us_per_op"), r.both("p99_us", 1000)]
-             for r in request_rows(result) if r.headline]
+def headline(runs: list[Json]) -> str:
+    cells = [[r.label, r.both("ops_per_second"), r.both("p99_us", 1000), r.both("cpu_us_per_op"),
+              spread(r.ratios("cpu_us_per_op"))] for r in request_rows(runs) if r.headline]
+    result = runs[-1]
     measured = result["measured"]
+    medians = f"The figures are the medians of {len(runs)} runs, with the range of the ratio in parentheses.\n"
     return paragraphs(
-        table([f"nodedb / Cassandra {result['cassandra']}", "requests per second", "server CPU per request, µs", "p99, ms"], cells),
-        gaps(result),
+        table([f"nodedb / Cassandra {result['cassandra']}", "requests per second", "p99, ms", "server CPU per request, µs",
+               "ratio of CPU"], cells),
+        gaps(runs),
+        f"{medians if len(runs) > 1 else ''}"
         f"The client is gocql with 64 requests in flight, and shares {measured['machine'].partition(' (')[0]} with the "
         f"servers. Each node has {result['memory_gib']} GiB of memory.\n"
         f"The {large_rows(result) / 1e6:.3g} GB of random rows exceed the databases' caches, but fit the operating system's.\n"
@@ -138,9 +169,9 @@ def headline(result: Json) -> str:
         f"{measured['date']}).")
 
 
-def chart(result: Json) -> str:
+def chart(runs: list[Json]) -> str:
     """Bars of the CPU ratios. The chart has its own background, so it reads the same on light and dark pages."""
-    bars = [(r.label, share) for r in request_rows(result) if (share := r.ratio("cpu_us_per_op"))]
+    bars = [(r.label, share) for r in request_rows(runs) if (share := r.ratio("cpu_us_per_op"))]
     width, left, top, step = 680, 280, 62, 24
     unit = (width - left - 50) / max([1, *(share for _, share in bars)])
     bottom, peer = top + step * len(bars), left + unit
@@ -161,37 +192,46 @@ def chart(result: Json) -> str:
     return "\n".join([*lines, "</svg>\n"])
 
 
-def sql(result: Json) -> str:
-    scale = result["scale"]
+def sql(runs: list[Json]) -> str:
+    scale = runs[0]["scale"]
     labels = {"warm": f"TPC-H, scale factor {scale:g}, one node", "quorum": f"TPC-H, scale factor {scale / 10:g}, three nodes",
               "first": f"the first query after loading scale factor {scale:g}",
-              "clickbench": f"ClickBench, {count(result['hits'])} rows, one node"}
+              "clickbench": f"ClickBench, {count(runs[0]['hits'])} rows, one node"}
     cells = []
     for case, label in labels.items():
-        ours, duck = result["cases"][case]["nodedb"], result["cases"][case]["base"]
-        ratios = {name: ours[name] / duck[name] for name in ours}
+        results = [run["cases"][case] for run in runs]
+        ours, duck = ([geometric_mean(r[side].values()) for r in results] for side in ("nodedb", "base"))
+        ratios = {name: median(r["nodedb"][name] / r["base"][name] for r in results) for name in results[0]["nodedb"]}
         worst = max(ratios, key=ratios.__getitem__)
-        cells.append([label, number(geometric_mean(ours.values())), number(geometric_mean(duck.values())),
-                      ratio(geometric_mean(ratios.values())), f"{ratio(ratios[worst])} ({worst})"])
-    return paragraphs(table(["", "nodedb, ms", f"DuckDB {result['duckdb']}, ms", "ratio", "worst ratio"], cells), stamp(result))
+        cells.append([label, number(middle(ours)), number(middle(duck)), spread(a / b for a, b in zip(ours, duck, strict=True)),
+                      f"{ratio(ratios[worst])} ({worst})"])
+    return paragraphs(table(["", "nodedb, ms", f"DuckDB {runs[0]['duckdb']}, ms", "ratio", "worst ratio"], cells), stamp(runs))
 
 
-def series(result: Json) -> str:
-    systems = result["systems"]
+def series_figures(system: Json) -> dict[str, float]:
     queries = {"one": "one host for an hour", "last": "the last point of each host", "threshold": "values above a threshold",
                "hourly": "hourly means of all hosts"}
-    rows = {"ingest, ns per value": [s["nanoseconds"] for s in systems.values()],
-            "bytes per value": [s["bytes"] for s in systems.values()]}
-    rows |= {f"{label}, ms": [s["milliseconds"][query] for s in systems.values()] for query, label in queries.items()}
-    return paragraphs(
-        table([f"{count(result['values'])} values", *systems, "nodedb / the best peer"],
-              ([label, *map(number, row), ratio(row[0] / best if (best := min(row[1:], default=0)) > 0 else 0)]
-               for label, row in rows.items())),
-        left_out(result), stamp(result))
+    return {"ingest, ns per value": system["nanoseconds"], "bytes per value": system["bytes"]} | {
+        f"{label}, ms": system["milliseconds"][query] for query, label in queries.items()}
 
 
-def vectors(result: Json) -> str:
-    cells = ([name, f"{s['recall']:.3f}", number(s["query_ms"]), number(s["build_seconds"])] for name, s in result["systems"].items())
-    header = [f"{count(result['rows'])} vectors of {result['dimensions']} dimensions", "recall", "CPU per query, ms",
+def series(runs: list[Json]) -> str:
+    systems = in_all(runs)
+    figures = [[series_figures(run["systems"][name]) for name in systems] for run in runs]
+    cells = []
+    for label in figures[0][0]:
+        rows = [[system[label] for system in run] for run in figures]
+        cells.append([label, *(number(middle(column)) for column in zip(*rows, strict=True)),
+                      spread(row[0] / best if (best := min(row[1:], default=0)) > 0 else 0 for row in rows)])
+    return paragraphs(table([f"{count(runs[0]['values'])} values", *systems, "nodedb / the best peer"], cells),
+                      left_out(runs), stamp(runs))
+
+
+def vectors(runs: list[Json]) -> str:
+    cells = []
+    for name in in_all(runs):
+        recall, query, build = ([run["systems"][name][figure] for run in runs] for figure in ("recall", "query_ms", "build_seconds"))
+        cells.append([name, f"{median(recall):.3f}", spread(query), spread(build)])
+    header = [f"{count(runs[0]['rows'])} vectors of {runs[0]['dimensions']} dimensions", "recall", "CPU per query, ms",
               "CPU to load and build, s"]
-    return paragraphs(table(header, cells), left_out(result), stamp(result))
+    return paragraphs(table(header, cells), left_out(runs), stamp(runs))
