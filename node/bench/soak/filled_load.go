@@ -21,6 +21,8 @@ const (
 	workers = 64
 	// calibration is how long the workers run without pauses, to find what the cluster can serve.
 	calibration = 30 * time.Second
+	// maxLate is how long after its time an operation is skipped.
+	maxLate = 10 * time.Second
 )
 
 // writeCSV writes the first row of each slot.
@@ -117,7 +119,8 @@ func pick(tables []*filledTable, percentile int) *filledTable {
 }
 
 // runAtHalfLoad runs operations on a fixed schedule, until stop is closed. A worker that is late catches up, and its
-// delay counts as latency. So a stall shows in the p99 as independent users would feel it.
+// delay counts as latency. So a stall shows in the p99 as independent users would feel it. Like them, a worker gives up
+// operations that are long overdue.
 func (r *run) runAtHalfLoad(ctx context.Context, stop <-chan struct{}) error {
 	period := time.Duration(float64(time.Second) * workers / (r.peak / 2))
 	var due [workers]time.Time
@@ -131,9 +134,11 @@ func (r *run) runAtHalfLoad(ctx context.Context, stop <-chan struct{}) error {
 		default:
 		}
 		due[worker] = due[worker].Add(period)
-		if c.late = max(0, time.Since(due[worker])); c.late > patience {
-			return false, fmt.Errorf("the operations on the filled tables are over %s behind their schedule", patience)
+		for ; time.Since(due[worker]) > maxLate; due[worker] = due[worker].Add(period) {
+			r.skipped.Add(1)
 		}
+		r.started.Add(1)
+		c.late = max(0, time.Since(due[worker]))
 		return true, clock.Sleep(ctx, time.Until(due[worker]))
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/antientropy/purge"
 )
 
 // Each filled table runs on a real node. The test then changes the table behind the model's back.
@@ -74,10 +76,24 @@ func TestARowIsReplacedBeforeItsVersionOverflows(t *testing.T) {
 	}
 }
 
+func TestPurgingMustReachEveryFilledTable(t *testing.T) {
+	filled, due := newFilledTables(1, 0, time.Hour), time.Now()
+	for _, last := range []*time.Time{nil, new(due.Add(-time.Second)), &due} {
+		var space purge.Space
+		for _, table := range filled {
+			space.Tables = append(space.Tables, purge.TableSpace{Table: table.name, Purged: &due})
+		}
+		space.Tables[len(filled)-1].Purged = last
+		if err := purgedUpTo(&space, filled, due); (err == nil) != (last == &due) {
+			t.Errorf("purged up to %v of %v: %v", last, due, err)
+		}
+	}
+}
+
 func TestScaleFollowsTheFill(t *testing.T) {
 	s := scale{5 << 30}
-	if s.day() != 10*time.Minute || s.cyclesOf(time.Hour) != quarters || s.environment()[0] != "GOMEMLIMIT=536870912" {
-		t.Errorf("day %s, %d cycles, %s", s.day(), s.cyclesOf(time.Hour), s.environment())
+	if s.day() != 20*time.Minute || s.cyclesOf(4*time.Hour) != quarters || s.environment()[0] != "GOMEMLIMIT=536870912" {
+		t.Errorf("day %s, %d cycles, %s", s.day(), s.cyclesOf(4*time.Hour), s.environment())
 	}
 	want(t, "no fill", scale{}.checkRoom(t.TempDir()), nil)
 	if err := (scale{1 << 55}).checkRoom(t.TempDir()); err == nil || !strings.Contains(err.Error(), "lower --fill") {

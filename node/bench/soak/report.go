@@ -44,7 +44,7 @@ var unjudgedPlots = []plot{
 	{"p99 of requests", "ms", p99, "samples", 1},
 	amplification,
 	{"compaction debt", "MiB", "nodedb_storage_compaction_debt_bytes", "samples", 1.0 / mib},
-	{"oldest repair", "s", "nodedb_repair_age_seconds", "samples", 1},
+	{"oldest repair", "s", repairAge, "samples", 1},
 	{"rows that wait for purging", "", "nodedb_purge_waiting_rows", "samples", 1},
 }
 
@@ -94,6 +94,8 @@ type Report struct {
 	FailedAttempts int64      `json:"failed_attempts"` // each was repeated
 	FillBytes      int64      `json:"fill_bytes,omitempty"`
 	PeakOperations float64    `json:"peak_operations_per_second,omitempty"` // on the filled tables; the load is half
+	Operations     int64      `json:"operations,omitempty"`
+	Skipped        int64      `json:"skipped_operations,omitempty"` // because the cluster was too far behind
 	P99            float64    `json:"p99_ms"`
 	Amplification  float64    `json:"write_amplification"`
 	Recoveries     []Recovery `json:"recoveries"`
@@ -167,8 +169,9 @@ func (r *Report) Print(out io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Ran for %s with --seed %d.\n\n", time.Duration(r.Seconds)*time.Second, r.Seed)
 	if r.PeakOperations > 0 {
-		fmt.Fprintf(&b, "Each node had %s of rows, which got %.0f operations a second: half of what the cluster could serve.\n\n",
-			api.FormatBytes(uint64(r.FillBytes)), r.PeakOperations/2)
+		fmt.Fprintf(&b, "Each node had %s of rows. The cluster could serve %.0f operations a second on them, and got half of that.\n",
+			api.FormatBytes(uint64(r.FillBytes)), r.PeakOperations)
+		fmt.Fprintf(&b, "It ran %d operations; %d were skipped, because it was over %s behind.\n\n", r.Operations, r.Skipped, maxLate)
 	}
 	counts := []Activity{
 		{"cycles of faults", float64(r.Cycles)}, {"requests", float64(r.Requests)},

@@ -30,9 +30,10 @@ type run struct {
 	backupDir string
 	backedUp  contents // of the last backup
 
-	filled      []*filledTable
-	peak        float64 // the operations on the filled tables that the cluster can serve in a second
-	workerSeeds atomic.Uint64
+	filled           []*filledTable
+	peak             float64 // the operations on the filled tables that the cluster can serve in a second
+	workerSeeds      atomic.Uint64
+	started, skipped atomic.Int64 // scheduled operations
 
 	recoveries recoveries
 	latency    metrics.Distribution // of the requests in all samples
@@ -190,7 +191,8 @@ func (r *run) load(ctx context.Context) error {
 func (r *run) injectFaults(ctx context.Context) error {
 	cycles, cycle := r.cyclesOf(r.Duration), r.faults.cycle()
 	length := r.Duration / time.Duration(cycles)
-	slot := length / time.Duration(len(cycle)+1) // the last slot has no fault, so that purging catches up
+	// The last slot has no fault, so that purging catches up. The faults of a long cycle take all the time themselves.
+	slot := min(length, 2*shortCycle) / time.Duration(len(cycle)+1)
 	for done := range cycles {
 		began := time.Now()
 		for i, f := range cycle {
@@ -202,6 +204,11 @@ func (r *run) injectFaults(ctx context.Context) error {
 				f.name, f.node.Index, r.traffic.answered.Load(), r.checks.Load(), r.backups.Load())
 			if err := r.inject(ctx, f); err != nil {
 				return fmt.Errorf("%s node %d: %w", f.name, f.node.Index, err)
+			}
+		}
+		if r.Fill > 0 {
+			if err := r.catchUp(ctx); err != nil {
+				return err
 			}
 		}
 		if err := clock.Sleep(ctx, max(slot, time.Until(began.Add(length)))); err != nil {
@@ -216,20 +223,31 @@ func (r *run) inject(ctx context.Context, f fault) error {
 	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
 		return err
 	}
-	began, before := time.Now(), r.traffic.latency.Snapshot()
-	if err := f.inject(ctx, f.node); err != nil {
-		return err
-	}
-	if err := r.faults.await(ctx, r.faults.healthy); err != nil {
+	err := r.timed(f.name, time.Now(), func() error {
+		if err := f.inject(ctx, f.node); err != nil {
+			return err
+		}
+		return r.faults.await(ctx, r.faults.healthy)
+	})
+	if err != nil {
 		return err
 	}
 	if f.name == "damage" {
 		r.healings.Add(1)
 	}
+	r.note("the cluster has recovered")
+	return nil
+}
+
+// timed runs a recovery, and adds its duration and the latency of the requests meanwhile to the report.
+func (r *run) timed(name string, began time.Time, recovery func() error) error {
+	before := r.traffic.latency.Snapshot()
+	if err := recovery(); err != nil {
+		return err
+	}
 	during := r.traffic.latency.Snapshot()
 	during.Sub(&before)
-	r.recoveries.add(f.name, time.Since(began), &during)
-	r.note("the cluster has recovered")
+	r.recoveries.add(name, time.Since(began), &during)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/nodedb/nodedb/node/admin/api"
@@ -22,7 +23,7 @@ const (
 	dataPerMemory, leastMemory = 10, 512 << 20
 	// With a fill, each GiB lengthens a day and a cycle by so much. Repair reads all data in a day, the scrub in two,
 	// and a cycle streams it three times.
-	dayPerGiB, cyclePerGiB = 2 * time.Minute, 3 * time.Minute
+	dayPerGiB, cyclePerGiB = 4 * time.Minute, 12 * time.Minute
 	// diskPerFill is the disk space that a run takes, in multiples of the fill: four nodes, and two backups of three.
 	diskPerFill = 12
 )
@@ -39,11 +40,14 @@ func (s scale) times(perGiB time.Duration) time.Duration {
 // day is the period of repair and backups.
 func (s scale) day() time.Duration { return max(shortDay, s.times(dayPerGiB)) }
 
+// grace is the gc_grace_seconds of the filled tables.
+func (s scale) grace() time.Duration { return s.day() / 4 }
+
 // cycle is the least time for a cycle of faults, unless the whole run is shorter.
 func (s scale) cycle() time.Duration { return max(shortCycle, s.times(cyclePerGiB)) }
 
 // patience is how long a recovery or a command may take until the run fails.
-func (s scale) patience() time.Duration { return max(patience, 2*s.day()) }
+func (s scale) patience() time.Duration { return max(patience, 3*s.day()) }
 
 // judged is the shortest run whose quarters are compared.
 func (s scale) judged() time.Duration { return quarters * s.cycle() }
@@ -91,11 +95,12 @@ var smallNode = map[string]string{
 	"sql-columnar-cache-size": "4MiB",
 }
 
-// environment limits the memory of filled nodes. It also puts the rows of large_rows into blob files, which a node
-// otherwise uses only for much larger tables.
+// environment limits the memory of filled nodes, and divides the cores among them. Without a fill, it puts the rows of
+// large_rows into blob files, which a node otherwise uses only for much larger tables.
 func (s scale) environment() []string {
 	if s.fill > 0 {
-		return []string{fmt.Sprint("GOMEMLIMIT=", max(leastMemory, s.fill/dataPerMemory))}
+		return []string{fmt.Sprint("GOMEMLIMIT=", max(leastMemory, s.fill/dataPerMemory)),
+			fmt.Sprint("GOMAXPROCS=", max(1, runtime.NumCPU()/replicas))}
 	}
 	return []string{fmt.Sprint("TEST_NODEDB_BLOB_BYTES=", largeValue/2)}
 }

@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		workloads: newWorkloads(uint64(o.Seed), o.Rate, o.Rate*int(lifetime.Seconds())),
 	}
 	if o.Fill > 0 {
-		r.filled = newFilledTables(uint64(o.Seed), o.Fill, size.day())
+		r.filled = newFilledTables(uint64(o.Seed), o.Fill, size.grace())
 	}
 	out.say("starting three nodes in %s, with --seed %d", dir, o.Seed)
 	out.say("plots: %s; console: %s", filepath.Join(o.Output, "plots.svg"), cluster.Nodes[0].URL("/"))
@@ -112,7 +112,8 @@ func (r *run) report() (*Report, error) {
 	report := &Report{
 		Seed: r.Seed, Seconds: time.Since(r.began).Seconds(), Cycles: int(r.cycles.Load()), Output: r.Output,
 		Requests: r.traffic.answered.Load(), FailedAttempts: r.traffic.failed.Load(),
-		FillBytes: r.Fill, PeakOperations: r.peak, Recoveries: r.recoveries, judgedFrom: r.judged(),
+		FillBytes: r.Fill, PeakOperations: r.peak, Operations: r.started.Load(), Skipped: r.skipped.Load(),
+		Recoveries: r.recoveries, judgedFrom: r.judged(),
 	}
 	unmet := report.count(r.chart.byQuarter)
 	report.P99 = milliseconds(r.latency.Quantile(0.99))
