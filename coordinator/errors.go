@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // ErrNoKeyspace says that a request's keyspace is gone.
@@ -109,6 +110,9 @@ func (e *Overloaded) Error() string { return "Overloaded: " + e.What }
 type ClockSkew struct{ Why error }
 
 func (e *ClockSkew) Error() string {
+	if errors.Is(e.Why, clock.ErrCorrected) {
+		return fmt.Sprintf("Nothing was written: %v. Run it again", e.Why)
+	}
 	return fmt.Sprintf("Nothing was written: %v. Synchronize its clock with NTP; until then, write through another node", e.Why)
 }
 

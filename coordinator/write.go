@@ -119,7 +119,7 @@ func (c *Coordinator) Write(ctx context.Context, r *WriteRequest, done func(erro
 		done(nil)
 		return
 	}
-	if err := c.Clock.Trusted(); err != nil {
+	if err := c.Clock.AdmitWrite(); err != nil {
 		done(&ClockSkew{err}) // the others would refuse it, but the own replica applies it
 		return
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -219,12 +220,13 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 	if ch.More.Spans != nil {
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
+	clockErr := c.clock.AdmitWrite() // before the next line takes timestamps
 	ch = c.withRecoveryTime(ctx, c.withLogChange(ctx, ch))
 	if feature.Companions.In(c.log.ClusterVersion()) {
 		ch = ch.WithCompanions()
 	}
 	if hasTimestamp(ch) {
-		if err := c.clock.Trusted(); err != nil {
+		if err := cmp.Or(clockErr, c.clock.Trusted()); err != nil {
 			return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})
 		}
 		c.clock.Keep()

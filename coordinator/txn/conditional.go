@@ -131,7 +131,7 @@ func (c *Coordinator) Conditional(ctx context.Context, r *ConditionalRequest) er
 
 func (c *Coordinator) conditional(ctx context.Context, r *ConditionalRequest) error {
 	sched.From(ctx).AwaitsSync() // votes carry no class, so their coordinator counts them
-	if err := c.Clock.Trusted(); err != nil {
+	if err := c.Clock.AdmitWrite(); err != nil {
 		return &coordinator.ClockSkew{Why: err}
 	}
 	c.heat.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Writes: 1})

@@ -98,7 +98,7 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 
 func (c *Coordinator) transact(ctx context.Context, r *Request) error {
 	sched.From(ctx).AwaitsSync()
-	if err := c.Clock.Trusted(); err != nil && !r.ReadOnly {
+	if err := c.Clock.AdmitWrite(); err != nil && !r.ReadOnly {
 		return &coordinator.ClockSkew{Why: err}
 	}
 	t := &transactor{c: c, r: r, client: ctx, begun: time.Now(), span: c.Traces.Span(r.Trace, "coordinator")}

@@ -72,6 +72,7 @@ type HLC struct {
 	comparing sync.Mutex // one comparison at a time
 
 	agreed    atomic.Bool  // another node's timestamps have been near this one's while it was trusted
+	contacted atomic.Bool  // a node has come up since the last judgement that had an answer
 	tentative atomic.Int64 // newest tentative timestamp, µs; 0: none
 	withdrawn atomic.Int64 // newest tentative timestamp that was withdrawn, µs; 0: none
 

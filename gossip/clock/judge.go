@@ -105,6 +105,9 @@ func (c *HLC) Judge(others int, answers []Reading) Verdict {
 		c.heard.Store(int64(c.mono()))
 	}
 	c.decide(others, near, far, &v)
+	if len(answers) > 0 {
+		c.contacted.Store(false) // only now, so that waiting writes see the verdict
+	}
 	v.Doubt, v.Trust = c.Doubt(), c.Trusted()
 	return v
 }

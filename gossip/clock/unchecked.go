@@ -2,6 +2,7 @@ package clock
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -9,7 +10,14 @@ const (
 	// checkWait is how long after its start a clock counts as unchecked, at most. NTP has corrected it by then, or won't.
 	checkWait = 5 * time.Minute
 	checkPoll = 100 * time.Millisecond
+	// contactWait is how long a write waits for the clocks to be compared, at most. It allows for a comparison that gets
+	// no answer, and for the next one.
+	contactWait = 3 * time.Second
+	contactPoll = time.Millisecond
 )
+
+// ErrCorrected reports that a statement began with a time that the clock has given up since.
+var ErrCorrected = errors.New("this node's clock was corrected while the statement ran")
 
 // Unchecked reports whether the time may be wrong without this node knowing, and nothing has been written with it yet.
 // Background work must not be the first to write then: the clock would stay ahead after its correction.
@@ -24,6 +32,30 @@ func (c *HLC) AwaitCheck(ctx context.Context) error {
 		_ = Sleep(ctx, checkPoll) // returned below
 	}
 	return ctx.Err()
+}
+
+// NoteContact records that another node can be reached, so that a comparison of the clocks is about to follow.
+func (c *HLC) NoteContact() { c.contacted.Store(true) }
+
+// AwaitsComparison reports whether the clock is Unchecked, and a node that can check it has been reached.
+func (c *HLC) AwaitsComparison() bool { return c.Unchecked() && !c.alone.Load() && c.contacted.Load() }
+
+// AdmitWrite returns why a statement may not write with this clock, or nil. It waits while AwaitsComparison is true,
+// because a single write with a fast clock would keep the node from writing until that time has come.
+func (c *HLC) AdmitWrite() error {
+	if !c.AwaitsComparison() {
+		return c.Trusted()
+	}
+	base := c.base.Load()
+	for begun := time.Now(); c.AwaitsComparison(); time.Sleep(contactPoll) {
+		if time.Since(begun) >= contactWait {
+			c.contacted.Store(false) // the node is gone again, and further writes need not wait
+		}
+	}
+	if err := c.Trusted(); err != nil || within((c.base.Load()-base)/1000, c.maxSkew) {
+		return err
+	}
+	return ErrCorrected
 }
 
 // BeforeStart returns a timestamp that no earlier process of this node has passed. It takes no timestamp, and a wrong

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -137,6 +139,38 @@ func TestMemberWithCorrectedClockWritesAgain(t *testing.T) {
 			s.wantTimelyWrite(3)
 			s.wantThrough(3, consistency.All, "SELECT v FROM check.t WHERE p IN (1, 7)", "7")
 		})
+	}
+}
+
+// A member boots first with a fast clock. A client writes once the peers are up, before their clocks were compared.
+func TestFirstWriteWaitsForTheComparisonOfClocks(t *testing.T) {
+	for name, write := range map[string]string{
+		"plain": insertPlain, "LWT": insertPlain + " IF NOT EXISTS",
+		"transaction": "BEGIN TRANSACTION INSERT INTO check.accounts (id, n) VALUES (1, 1); COMMIT TRANSACTION",
+		"schema":      "ALTER TABLE check.t DROP v2",
+	} {
+		for _, corrected := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s corrected=%t", name, corrected), func(t *testing.T) {
+				tell(t, 3, 1, func(s story) {
+					s.must(consistency.One, createAccounts)
+					s.must(consistency.One, "ALTER TABLE check.t ADD v2 int")
+					s.must(consistency.One, "CREATE TABLE check.logged (p int PRIMARY KEY) WITH cdc = true")
+					s.kill(1)
+					s.kill(2)
+					s.bootWithClock(8*time.Hour, 3)
+					if corrected {
+						s.correctClock(3, false)
+					}
+					s.net.Deafen(ip(1), rpc.VerbStatus)
+					s.net.Deafen(ip(2), rpc.VerbStatus)
+					s.allOn()
+					s.net.HealAll()
+					s.through(3, consistency.Quorum, write) // it may be refused
+					s.correctClock(3, false)
+					s.wantTimelyWrite(3)
+				})
+			})
+		}
 	}
 }
 

@@ -50,7 +50,7 @@ func NewClockWatcher(logger *slog.Logger) *ClockWatcher {
 	return &ClockWatcher{logger: logger, suspected: make(chan struct{}, 1)}
 }
 
-// Attach completes the watcher. It must be called before Check and Run.
+// Attach completes the watcher. It must be called before Check, CompareWith and Run.
 func (w *ClockWatcher) Attach(c *clock.HLC, client *Client) { w.clock, w.client = c, client }
 
 // Suspect requests an immediate check of the clock. It never blocks, and requests that are pending together are merged.
@@ -79,7 +79,7 @@ func (w *ClockWatcher) Run(ctx context.Context) {
 		case <-w.suspected:
 		case <-tick.C:
 			w.clock.Check()
-			if time.Since(judged) < skewEvery && w.clock.Doubt() == nil && !wrong {
+			if time.Since(judged) < skewEvery && w.clock.Doubt() == nil && !wrong && !w.clock.AwaitsComparison() {
 				continue
 			}
 		}
@@ -89,6 +89,9 @@ func (w *ClockWatcher) Run(ctx context.Context) {
 			judged, wrong = time.Now(), v.Doubt != nil || v.Trust != nil
 		} else if due {
 			judged = time.Now()
+		}
+		if w.clock.Unchecked() {
+			continue // writes will wait for the comparison with the next node that comes up
 		}
 		select { // suspicions come no faster than this
 		case <-ctx.Done():

@@ -20,6 +20,7 @@ type clockRequest struct {
 
 // CompareWith requests an immediate comparison with one member, which has just come up. It never blocks.
 func (w *ClockWatcher) CompareWith(id vnodes.HostID) {
+	w.clock.NoteContact()
 	w.requested.Lock()
 	defer w.requested.Unlock()
 	if w.requested.members == nil {
