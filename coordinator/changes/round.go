@@ -24,6 +24,7 @@ const lag = 250 * time.Millisecond
 //	close       a quorum of each range promises no more ballots up to the bound; open rounds lower the bound
 //	read        only then the same replicas return their outboxes up to the bound
 //	look up     entries at or before the watermark are in the log already, or late
+//	drop        entries from before a loss are left out if only former replicas have them (leftovers.go)
 //	write back  what less than a quorum has is written to the other replicas
 //	append      one LWT adds the batch and raises the watermark, unless the head has changed
 //	index       the changes are added to the history, if there is one
@@ -50,7 +51,7 @@ type entry struct {
 	mutation []byte
 	holders  []*vnodes.Node
 	sizes    []int // of the holders' copies; a replica leaves out what is below its purge horizon
-	logged   bool
+	logged   bool  // or never will be; the holders may delete it
 }
 
 // lagging returns where the clock was lag ago. That is less than lag before now while timestamps advance more slowly
@@ -387,7 +388,7 @@ func (p *publisher) run(ctx context.Context, wanted int64) (r *round, err error)
 	if err != nil {
 		return nil, err
 	}
-	changes = p.withTruncation(r, changes)
+	changes = p.withTruncation(r, r.withoutLeftovers(changes))
 	epoch := r.view.Epoch
 	for _, a := range r.replies {
 		epoch = max(epoch, a.Epoch)

@@ -118,6 +118,10 @@ type Options struct {
 	// Jitter gives a random number below n for the pauses of contending proposers; nil: made from NewID.
 	Jitter func(n int64) int64
 	Logger *slog.Logger
+	// BeforeApply is called from OnApply's goroutine before a decided state is stored, so no crash can skip it. It is not
+	// called for a node's first state. After an error, the state is neither stored nor applied. ctx ends with Close.
+	// May be nil.
+	BeforeApply func(ctx context.Context, now, next *State) error
 	// OnApply is called in order, from one goroutine, after each applied entry is durable. target is non-zero after a
 	// schema change. After a snapshot was installed it is called once. It must not wait for Propose or WaitFor.
 	OnApply func(s *State, target schema.Target)

@@ -1,6 +1,7 @@
 package metalog
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -181,13 +182,23 @@ func (l *Log) apply(epoch uint64, raw []byte) error {
 			pairs[keyEntry(first)] = nil
 		}
 	}
-	if err := l.o.Store.PutSystemMeta(pairs); err != nil {
+	if err := l.o.store(l.ctx, st, next, pairs); err != nil {
 		return fmt.Errorf("metadata log: store entry %d: %w", epoch, err)
 	}
 	l.core.first = first
 	delete(l.core.acceptors, epoch)
 	l.publish(next, target, func() { l.settle(e.ID, outcome{next, target, refused}) })
 	return nil
+}
+
+// store makes the next state durable, after BeforeApply.
+func (o *Options) store(ctx context.Context, now, next *State, pairs map[string][]byte) error {
+	if now != nil && o.BeforeApply != nil {
+		if err := o.BeforeApply(ctx, now, next); err != nil {
+			return err
+		}
+	}
+	return o.Store.PutSystemMeta(pairs)
 }
 
 // install replaces the state by a newer one, from a peer. Run by the log's goroutine.
@@ -220,7 +231,7 @@ func (l *Log) install(raw []byte) error {
 			return fmt.Errorf("metadata log: read %s: %w", prefix, err)
 		}
 	}
-	if err := l.o.Store.PutSystemMeta(pairs); err != nil {
+	if err := l.o.store(l.ctx, st, next, pairs); err != nil {
 		return fmt.Errorf("metadata log: store snapshot of epoch %d: %w", next.Epoch, err)
 	}
 	l.core.first = 0

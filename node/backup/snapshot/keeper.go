@@ -184,11 +184,11 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 	return t.Supports(schema.FeatureSnapshot) == nil && t.Options.Option("allow_auto_snapshot") != "false" && !schema.IsTransient(t.Keyspace)
 }
 
-// BeforeCleanup snapshots the tables of which this node is about to delete ranges, under a name that is the same on all
-// nodes. holds reports whether the node has anything of a table in those ranges. Unlike a DROP, the deletion can wait,
-// so it must not happen if the snapshot fails.
-func (k *Keeper) BeforeCleanup(ctx context.Context, st *metalog.State, all []*schema.Table, holds func(*schema.Table) (bool, error)) error {
-	name := fmt.Sprint(MovedPrefix, st.RingEpoch)
+// BeforeCleanup snapshots the tables of which this node is about to delete ranges. name is the same on all nodes, and
+// begins with MovedPrefix. holds reports whether the node has anything of a table in those ranges.
+func (k *Keeper) BeforeCleanup(
+	ctx context.Context, st *metalog.State, name string, all []*schema.Table, holds func(*schema.Table) (bool, error),
+) error {
 	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -66,7 +67,7 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 		return err
 	}
 	unowned := unownedRangesOf(st, tm.Self)
-	if err := tm.snapshotUnowned(ctx, st, unowned); err != nil {
+	if err := tm.snapshotUnowned(ctx, st, fmt.Sprint(snapshot.MovedPrefix, st.RingEpoch), unowned); err != nil {
 		return fmt.Errorf("cannot snapshot the ranges that this node no longer owns; cleanup waits until that "+
 			"succeeds or auto_snapshot is turned off: %w", err)
 	}
@@ -85,7 +86,7 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 }
 
 // snapshotUnowned takes the automatic snapshot before ranges are deleted.
-func (tm *Manager) snapshotUnowned(ctx context.Context, st *metalog.State, unowned []unownedRanges) error {
+func (tm *Manager) snapshotUnowned(ctx context.Context, st *metalog.State, name string, unowned []unownedRanges) error {
 	var tables []*schema.Table
 	ranges := map[*schema.Table][]vnodes.Range{}
 	for _, f := range unowned {
@@ -93,7 +94,7 @@ func (tm *Manager) snapshotUnowned(ctx context.Context, st *metalog.State, unown
 		ranges[f.table] = f.ranges
 	}
 	holds := func(t *schema.Table) (bool, error) { return tm.holdsAny(ctx, t, ranges[t]...) }
-	return tm.Snapshots.BeforeCleanup(ctx, st, tables, holds)
+	return tm.Snapshots.BeforeCleanup(ctx, st, name, tables, holds)
 }
 
 // unownedRanges are the ranges of a table of which a node is no replica.

@@ -130,7 +130,8 @@ type OldStores interface {
 //     Otherwise it is streamed again or, if a checkpoint of the older ring remains, compared with the source.
 //  4. Cleanup deletes a range only while no change is under way in the newest ring that this node has applied, and this
 //     node is no replica of the range in that ring. A node that was absent, or whose datacenter is not active, hands
-//     the rows over first.
+//     the rows over first. The exception is a range that returns to this node: what is left of it is deleted before the
+//     ring that returns it is applied (leftovers.go).
 //  5. Rows that are known to be missing (damaged, lost with memory, or moved in this node's absence) are neither read
 //     nor streamed. The store refuses damaged ranges; the read path, caches and repair query the Rebuilder.
 //  6. A change that has begun resumes after a restart at any point, from the metadata log and the store. Two requests of
@@ -140,6 +141,7 @@ type Manager struct {
 	Options
 	Parts
 	Rebuilder Rebuilder
+	Leftovers Leftovers
 
 	sstables       sstableStreamer
 	departure      departure
@@ -183,6 +185,7 @@ type Progress struct {
 func New(o Options) *Manager {
 	tm := &Manager{Options: o, wakeup: make(chan struct{}, 1), watchWakeup: make(chan struct{}, 1)}
 	tm.absenceWakeup = make(chan struct{}, 1)
+	tm.Leftovers = Leftovers{tm: tm, attached: make(chan struct{})}
 	tm.Rebuilder = Rebuilder{Options: &tm.Options, Parts: &tm.Parts, ranges: tm}
 	tm.sstables = sstableStreamer{Options: &tm.Options, unreadable: tm.Rebuilder.Unreadable}
 	tm.departure.tm = tm
@@ -193,6 +196,7 @@ func New(o Options) *Manager {
 // Attach completes the Manager and registers its RPC handlers. It must be called before the transport serves.
 func (tm *Manager) Attach(p Parts) error {
 	tm.Parts = p
+	close(tm.Leftovers.attached)
 	tm.Transport.Handle(rpc.VerbJoin, func(in *rpc.Inbound) {
 		tm.JoinNow()
 		in.Reply(nil, nil)
