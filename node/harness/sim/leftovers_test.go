@@ -98,6 +98,10 @@ func TestLeftoverChangesAreNotPublished(t *testing.T) {
 	for name, lose := range map[string]func(topologyStory){
 		"removal":     topologyStory.removeFourth,
 		"replacement": topologyStory.replaceFourth,
+		"higher replication factor": func(s topologyStory) {
+			s.ok(s.alter("'east': 4"))
+			s.replaceFourth()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tellTopology(t, leftoverMachines, 1, "'east': 9", func(s topologyStory) {

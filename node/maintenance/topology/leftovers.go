@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
@@ -28,8 +29,8 @@ type Leftovers struct {
 // log must not wait for a failing disk, so failures are only logged. The error is that of ctx.
 func (l *Leftovers) Drop(ctx context.Context, now, next *metalog.State) error {
 	tm := l.tm
-	regained := regainedRanges(now, next, tm.Self)
-	if len(regained) == 0 {
+	regained, lost := regainedRanges(now, next, tm.Self), lostWhileArriving(now, next, tm.Self)
+	if len(regained)+len(lost) == 0 {
 		return nil
 	}
 	select {
@@ -37,7 +38,7 @@ func (l *Leftovers) Drop(ctx context.Context, now, next *metalog.State) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	err := l.dropChanges(next, regained)
+	err := l.dropChanges(next, slices.Concat(regained, lost))
 	if !tm.CleanedUp(now.RingEpoch) {
 		err = errors.Join(err, l.dropRows(ctx, now, next, regained))
 	}
@@ -81,6 +82,29 @@ func (l *Leftovers) dropChanges(next *metalog.State, regained []unownedRanges) (
 		}
 	}
 	return failed
+}
+
+// lostWhileArriving returns the ranges of logged tables that move to a node, and whose old replicas are all being removed.
+// The node has kept its outbox entries of them if the move began before the removal. It is pure.
+func lostWhileArriving(now, next *metalog.State, self vnodes.HostID) (all []unownedRanges) {
+	if now.RingEpoch == next.RingEpoch || !slices.ContainsFunc(next.Ring.Nodes(), isRemoving) {
+		return nil
+	}
+	for _, t := range next.Catalog.Stored() {
+		if t.Log == nil {
+			continue
+		}
+		var ranges []vnodes.Range
+		for _, rr := range next.Ring.Place(next.Catalog.ReplicationOf(t, next.Ring)).Ranges() {
+			if vnodes.Includes(rr.Replicas.New, self) && !slices.ContainsFunc(rr.Replicas.Old, takesPart) {
+				ranges = vnodes.AppendRange(ranges, rr.Range)
+			}
+		}
+		if len(ranges) > 0 {
+			all = append(all, unownedRanges{t, ranges})
+		}
+	}
+	return all
 }
 
 // regainedRanges returns the ranges that a node gains between two states, with the tables of the first. There may have
