@@ -9,7 +9,7 @@ func (n *instance) openDeadlines() {
 	w.RepairTarget, w.RepairLag = n.repairer.Target, n.repairer.Lag
 	w.Disk = func() deadlines.Disk {
 		usage, _ := n.FS.GetDiskUsage(n.Config.Data) // zero if the file system can't tell
-		return deadlines.Disk{Free: usage.AvailBytes, Total: usage.TotalBytes, Full: n.engine.Room() != nil}
+		return deadlines.DiskOf(usage, n.engine.Room() != nil)
 	}
 	w.Measure(n.metrics)
 }

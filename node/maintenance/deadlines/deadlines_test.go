@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
@@ -40,6 +42,12 @@ func TestPurgeUrgency(t *testing.T) {
 		if got := purgeUrgency(c.disk, c.backlog); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
+	}
+}
+
+func TestReservedBlocksMakeNoJobUrgent(t *testing.T) {
+	if got := diskUrgency(DiskOf(vfs.DiskUsage{TotalBytes: 250, UsedBytes: 40, AvailBytes: 40}, false)); got != 0 {
+		t.Errorf("a disk that df shows as half full has the urgency %d", got)
 	}
 }
 
@@ -89,7 +97,7 @@ func TestStarvedRepairIsReportedAfterAMinute(t *testing.T) {
 				task.End()
 			}
 			urgency, got := int(sched.From(ctx).Tag().Urgency), w.Shortage()
-			if urgency != c.urgency || len(got.Starved) != c.starved {
+			if urgency != c.urgency || s.Urgency(purge.Job) != c.urgency || len(got.Starved) != c.starved {
 				t.Errorf("%+v: urgency %d and %+v", c, urgency, got)
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
@@ -31,6 +33,11 @@ func repairUrgency(lag, target time.Duration) int {
 type Disk struct {
 	Free, Total uint64
 	Full        bool // writes are refused
+}
+
+// DiskOf counts a disk as df does: without the blocks that the file system reserves, which a node can never free.
+func DiskOf(usage vfs.DiskUsage, full bool) Disk {
+	return Disk{Free: usage.AvailBytes, Total: usage.UsedBytes + usage.AvailBytes, Full: full}
 }
 
 // diskUrgency is that of all jobs that free space.

@@ -50,7 +50,8 @@ func (w *Watcher) check(context.Context, *background.Run) error {
 		w.Scheduler.SetUrgency(stream.RepairJob, repairUrgency(w.RepairLag(), w.RepairTarget))
 	}
 	disk := w.Disk()
-	w.Scheduler.SetUrgency(purge.Job, purgeUrgency(disk, w.Backlog()))
+	// Purge rounds repair too. Their sessions must not hold up those of urgent repair in the queues of other nodes.
+	w.Scheduler.SetUrgency(purge.Job, max(purgeUrgency(disk, w.Backlog()), w.Scheduler.Urgency(stream.RepairJob)))
 	for _, job := range freeingJobs {
 		w.Scheduler.SetUrgency(job, diskUrgency(disk))
 	}
