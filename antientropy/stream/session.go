@@ -16,7 +16,7 @@ import (
 )
 
 // sliceBytes is the least size on disk of the slices in which a large range is compared.
-var sliceBytes = sizes.Vary[uint64]("stream.sliceBytes", 8<<20, 1<<10)
+var sliceBytes = sizes.Vary[uint64]("stream.sliceBytes", 32<<20, 1<<10)
 
 // Session compares one token range of one table between this node and the other owners, and makes them equal.
 //
