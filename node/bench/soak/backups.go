@@ -2,8 +2,9 @@ package soak
 
 import (
 	"context"
-	"fmt"
+	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/nodedb/nodedb/node/localcluster"
 )
@@ -15,8 +16,13 @@ type contents struct {
 }
 
 // backUpDaily takes backups under load. A fault may fail one of them, but not the last, which follows all faults.
+// Filled nodes get one backup in each cycle instead, during its first join.
 func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error {
-	err := repeat(ctx, faultsDone, r.day(), func() error {
+	due := time.Tick(r.day())
+	if r.Fill > 0 {
+		due = r.joinBegins
+	}
+	err := each(ctx, faultsDone, due, func() error {
 		if err := r.backUp(ctx); err != nil {
 			r.note("%v", err)
 		}
@@ -38,8 +44,13 @@ func (r *run) backUp(ctx context.Context) error {
 		has.states = append(has.states, stateRange{least: t.acknowledged()})
 	}
 	r.note("a backup begins")
-	err := r.faults.command(ctx, "backup", "--keep", fmt.Sprint(r.keptBackups()), "--exclude-down",
-		"--host", httpOf(r.faults.cluster.Nodes[0]), r.backupDir)
+	if r.Fill > 0 { // a cycle replaces most files, so the earlier backup would only take disk space
+		if err := os.RemoveAll(r.backupDir); err != nil {
+			return err
+		}
+	}
+	host := httpOf(r.faults.cluster.Nodes[0])
+	err := r.faults.command(ctx, "backup", "--keep", "7", "--exclude-down", "--host", host, r.backupDir)
 	if err != nil {
 		return err
 	}

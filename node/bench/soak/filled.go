@@ -60,7 +60,7 @@ func newFilledTables(seed uint64, fill int64, grace time.Duration) []*filledTabl
 		create  = "CREATE TABLE IF NOT EXISTS $table (part bigint, id bigint, tag bigint"
 		read    = "SELECT id, v FROM $table WHERE "
 	)
-	option := fmt.Sprintf("gc_grace_seconds = %.0f", grace.Seconds())
+	option := graceOption(grace)
 	plainWrites := func(key string) [stages]string {
 		return [stages]string{
 			"INSERT INTO $table" + columns + " USING TIMESTAMP $now",

@@ -25,10 +25,11 @@ type run struct {
 	Options
 	scale
 	*output
-	faults    *faults
-	workloads []*workload
-	backupDir string
-	backedUp  contents // of the last backup
+	faults     *faults
+	workloads  []*workload
+	backupDir  string
+	joinBegins chan time.Time // has room for one; see backUpDaily
+	backedUp   contents       // of the last backup
 
 	filled           []*filledTable
 	peak             float64 // the operations on the filled tables that the cluster can serve in a second
@@ -129,13 +130,18 @@ func createAll(ctx context.Context, c *client, workloads []*workload) error {
 
 // repeat calls step once in each period, until it fails or stop is closed.
 func repeat(ctx context.Context, stop <-chan struct{}, period time.Duration, step func() error) error {
-	for tick := time.Tick(period); ; {
+	return each(ctx, stop, time.Tick(period), step)
+}
+
+// each calls step whenever it is due, until it fails or stop is closed.
+func each(ctx context.Context, stop <-chan struct{}, due <-chan time.Time, step func() error) error {
+	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-stop:
 			return nil
-		case <-tick:
+		case <-due:
 			if err := step(); err != nil {
 				return err
 			}
@@ -202,6 +208,9 @@ func (r *run) injectFaults(ctx context.Context) error {
 			}
 			r.say("cycle %d of %d: %s node %d (so far %d requests, %d checks, %d backups)", done+1, cycles,
 				f.name, f.node.Index, r.traffic.answered.Load(), r.checks.Load(), r.backups.Load())
+			if f.name == "add" && f.node == r.faults.cluster.Nodes[3] && len(r.joinBegins) == 0 {
+				r.joinBegins <- time.Now()
+			}
 			if err := r.inject(ctx, f); err != nil {
 				return fmt.Errorf("%s node %d: %w", f.name, f.node.Index, err)
 			}

@@ -17,14 +17,14 @@ const (
 	// shortCycle is the least time for a cycle of faults without a fill, unless the whole run is shorter.
 	shortCycle = 5 * time.Minute
 
-	// MinFill is the smallest Options.Fill, and MaxFill the largest. The checks take 8 bytes of memory for each row.
+	// MinFill is the smallest Options.Fill, and MaxFill the largest. The checks take 24 bytes of memory for each row.
 	MinFill, MaxFill = 64 << 20, 1 << 40
 	// A filled node has a tenth of its data as memory, and at least what the manual asks for.
 	dataPerMemory, leastMemory = 10, 512 << 20
 	// With a fill, each GiB lengthens a day and a cycle by so much. Repair reads all data in a day, the scrub in two,
 	// and a cycle streams it three times.
 	dayPerGiB, cyclePerGiB = 4 * time.Minute, 12 * time.Minute
-	// diskPerFill is the disk space that a run takes, in multiples of the fill: four nodes, and two backups of three.
+	// diskPerFill is the disk space that a run takes, in multiples of the fill: four nodes whose ranges move, and a backup.
 	diskPerFill = 12
 )
 
@@ -37,11 +37,11 @@ func (s scale) times(perGiB time.Duration) time.Duration {
 	return time.Duration(float64(perGiB) * float64(s.fill) / (1 << 30)).Round(time.Second)
 }
 
-// day is the period of repair and backups.
+// day is the period of repair.
 func (s scale) day() time.Duration { return max(shortDay, s.times(dayPerGiB)) }
 
-// grace is the gc_grace_seconds of the filled tables.
-func (s scale) grace() time.Duration { return s.day() / 4 }
+// grace is the gc_grace_seconds of all tables.
+func (s scale) grace() time.Duration { return max(shortDay, s.day()/2) }
 
 // cycle is the least time for a cycle of faults, unless the whole run is shorter.
 func (s scale) cycle() time.Duration { return max(shortCycle, s.times(cyclePerGiB)) }
@@ -60,14 +60,6 @@ func (s scale) cyclesOf(duration time.Duration) int {
 	return quarters * int(duration/s.judged())
 }
 
-// keptBackups is lower with a fill, because compactions replace most files between two backups.
-func (s scale) keptBackups() int {
-	if s.fill > 0 {
-		return 1
-	}
-	return 7
-}
-
 // settings shorten the periods of maintenance.
 func (s scale) settings() map[string]string {
 	const sweepIntervals = 60 // indexes are swept after so many purge intervals, which must fit into the life of node 3
@@ -77,7 +69,7 @@ func (s scale) settings() map[string]string {
 		"purge-interval":           max(2*time.Second, s.day()/sweepIntervals).String(),
 		"scrub-interval":           (2 * s.day()).String(),
 		"max-hint-window":          (downtime / 2).String(), // a killed node thus depends on repair
-		"paxos-purge-grace-period": "1m",
+		"paxos-purge-grace-period": max(time.Minute, s.grace()).String(),
 		"disk-failure-limit":       "0", // it counts real weeks
 	}
 	if s.fill == 0 {

@@ -76,11 +76,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, errors.Join(err, os.Remove(dir))
 	}
 	r := &run{
-		Options: o, scale: size, output: out, backupDir: filepath.Join(dir, "backups"),
+		Options: o, scale: size, output: out, backupDir: filepath.Join(dir, "backups"), joinBegins: make(chan time.Time, 1),
 		faults: &faults{
 			cluster: cluster, patience: size.patience(), random: rand.New(rand.NewPCG(uint64(o.Seed), 0)), note: out.note,
 		},
-		workloads: newWorkloads(uint64(o.Seed), o.Rate, o.Rate*int(lifetime.Seconds())),
+		workloads: newWorkloads(uint64(o.Seed), o.Rate, o.Rate*int(lifetime.Seconds()), size.grace()),
 	}
 	if o.Fill > 0 {
 		r.filled = newFilledTables(uint64(o.Seed), o.Fill, size.grace())

@@ -34,7 +34,7 @@ func startNode(t *testing.T) *client {
 
 // Each workload runs on a real node. The test then changes the table behind the workload's back.
 func TestEachWorkloadCatchesLostWritesAndReturnedDeletes(t *testing.T) {
-	c, ctx, all := startNode(t), t.Context(), newWorkloads(1, 1, 8)
+	c, ctx, all := startNode(t), t.Context(), newWorkloads(1, 1, 8, shortDay)
 	exec := func(sql bool, statement string) {
 		_, _, err := c.run(ctx, sql, statement)
 		want(t, statement, err, nil)

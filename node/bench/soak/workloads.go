@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 )
 
 const (
@@ -24,12 +25,10 @@ const (
 var (
 	createKeyspace = "CREATE KEYSPACE IF NOT EXISTS soak WITH replication = " +
 		"{'class': 'SimpleStrategy', 'replication_factor': 3}"
-	grace = fmt.Sprintf("gc_grace_seconds = %.0f", shortDay.Seconds())
 
-	plainTable = "CREATE TABLE IF NOT EXISTS soak.$table (id int PRIMARY KEY, bucket int, v text) WITH " + grace
-	wideTable  = "CREATE TABLE IF NOT EXISTS soak.$table (bucket int, id int, v text, PRIMARY KEY (bucket, id)) WITH " +
-		grace
-	sqlTable = "CREATE TABLE IF NOT EXISTS $table (id int PRIMARY KEY, bucket int, v text UNIQUE) WITH (" + grace + ")"
+	plainTable = "CREATE TABLE IF NOT EXISTS soak.$table (id int PRIMARY KEY, bucket int, v text) WITH $grace"
+	wideTable  = "CREATE TABLE IF NOT EXISTS soak.$table (bucket int, id int, v text, PRIMARY KEY (bucket, id)) WITH $grace"
+	sqlTable   = "CREATE TABLE IF NOT EXISTS $table (id int PRIMARY KEY, bucket int, v text UNIQUE) WITH ($grace)"
 
 	plainWrites = [stages]string{
 		"INSERT INTO soak.$table (id, bucket, v) VALUES ($id, $bucket, $value) USING TIMESTAMP $now",
@@ -68,7 +67,7 @@ var (
 )
 
 // newWorkloads returns all workloads. Each makes rate steps per second, and keeps a row for window steps.
-func newWorkloads(seed uint64, rate, window int) []*workload {
+func newWorkloads(seed uint64, rate, window int, grace time.Duration) []*workload {
 	scan := []string{"SELECT id, v FROM soak.$table"}
 	var byBucket []string
 	for b := range buckets {
@@ -97,9 +96,16 @@ func newWorkloads(seed uint64, rate, window int) []*workload {
 	}
 	for i, w := range all {
 		w.rate = rate
+		for i, template := range w.schema {
+			w.schema[i] = strings.ReplaceAll(template, "$grace", graceOption(grace))
+		}
 		w.model = model{seed + uint64(i), window, window / 4, cmp.Or(w.valueBytes, smallValue)}
 	}
 	return all
+}
+
+func graceOption(grace time.Duration) string {
+	return fmt.Sprintf("gc_grace_seconds = %.0f", grace.Seconds())
 }
 
 // readQueueHead reads the oldest message, which follows the tombstones of all consumed ones.
