@@ -1,6 +1,9 @@
 package sched
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // The weights under saturation. A role's weight is its shares times that of the class.
 const (
@@ -92,7 +95,8 @@ type policy struct {
 	excess   time.Duration // recent time of slices, beyond what leaves most of a core free
 	excessAt time.Duration
 
-	polled time.Duration // when the last round was
+	polled  time.Duration // when the last round was
+	granted time.Duration // its slice
 	// owed is how much of its guaranteed time the queue has not got, for each core. It is negative on a node with spare
 	// capacity, so that a single stall makes no slice longer.
 	owed      time.Duration
@@ -127,15 +131,24 @@ func (p *policy) worked(now, used time.Duration) {
 
 // repay notes time that queued work has used.
 func (p *policy) repay(used time.Duration) {
-	perCore := float64(used) / float64(p.cores)
+	perCore := float64(used) / cmp.Or(p.quota, float64(p.cores))
 	if p.queue.len() > 0 { // the dispatcher has waited for this work, and round has counted that as a delay
 		perCore *= 1 + p.guarantee
 	}
 	p.owed = max(p.owed-time.Duration(perCore), -maxSlice)
 }
 
+// owedAt returns what is owed at a time. While no task wants a core, the debt shrinks as fast as it grows otherwise.
+func (p *policy) owedAt(now time.Duration) time.Duration {
+	if p.queue.len() > 0 {
+		return p.owed
+	}
+	idle := max(now-p.polled-p.granted, 0)
+	return max(p.owed-time.Duration(float64(idle)*p.guarantee), -maxSlice)
+}
+
 // behind reports whether the queue has got less than its guaranteed part.
-func (p *policy) behind() bool { return p.owed > 0 }
+func (p *policy) behind(now time.Duration) bool { return p.owedAt(now) > 0 }
 
 // first returns the waiter whose turn is next. REQUIRES: the queue is not empty.
 func (p *policy) first() *waiter { return p.queue.first().(*waiter) }
@@ -162,6 +175,7 @@ func (p *policy) firstSliceAtOnce(now time.Duration) bool {
 }
 
 func (p *policy) push(now time.Duration, w *waiter) {
+	p.owed = p.owedAt(now)
 	if now-p.swept >= memory {
 		p.swept = now
 		p.queue.root.sweep()
@@ -199,7 +213,7 @@ func (p *policy) round(now, waited time.Duration, chosen []*waiter) []*waiter {
 		spent += w.cost
 		chosen = append(chosen, w)
 	}
-	p.polled = now
+	p.polled, p.granted = now, min(spent, slice)
 	return chosen
 }
 

@@ -170,6 +170,40 @@ func TestUnqueuedWorkStarvesNoClass(t *testing.T) {
 	}
 }
 
+// Finding an idle core takes time too, and a little work repays little on many cores.
+func TestALightLoadLeavesNoDebt(t *testing.T) {
+	for _, tag := range []Tag{{}, {Class: Maintenance, Urgency: MaxUrgency}} {
+		p := &policy{cores: 64}
+		for i := range 10_000 {
+			now := time.Duration(i) * 10 * time.Millisecond
+			p.hurriedUntil = now + memory
+			if p.push(now, &waiter{tag: tag, path: pathOf(tag, Level{}), cost: 3 * request}); p.behind(now) {
+				t.Fatalf("%+v: the queue is behind in round %d", tag, i)
+			}
+			if w := p.round(now, 5*request, nil)[0]; tag.Class != Short {
+				p.worked(now, w.cost)
+			}
+		}
+	}
+}
+
+func TestTheGuaranteeIsAPartOfTheQuota(t *testing.T) {
+	p, tag := &policy{cores: 8, quota: 0.5}, Tag{Class: Maintenance, Urgency: MaxUrgency}
+	var now, used time.Duration
+	p.push(now, &waiter{tag: tag, path: pathOf(tag, Level{})})
+	for ; now < simulated; now += 10 * time.Millisecond {
+		p.hurriedUntil = now + memory
+		p.push(now, &waiter{tag: tag, path: pathOf(tag, Level{})})
+		for _, w := range p.round(now, 10*time.Millisecond, nil) {
+			used += w.cost
+			p.worked(now, w.cost)
+		}
+	}
+	if cores := float64(used) / float64(now); cores > p.quota*1.05 {
+		t.Errorf("tasks use %.2f cores", cores)
+	}
+}
+
 func TestOneStallMakesNoSliceLonger(t *testing.T) {
 	p, tag := &policy{cores: 2, hurriedUntil: simulated}, Tag{Class: Maintenance, Urgency: MaxUrgency}
 	for i := range 1000 {

@@ -112,7 +112,7 @@ func (s *Scheduler) Saturated() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.behind()
+	return s.mu.behind(s.now())
 }
 
 // requestsCame reports whether short requests were served since the last call. REQUIRES: mu.
@@ -213,7 +213,7 @@ func (s *Scheduler) wait(ctx context.Context, now time.Duration, tag Tag, cost t
 	s.mu.push(now, w)
 	if !s.mu.dispatching {
 		s.mu.dispatching = true
-		go s.dispatch(tag.Class != Short && s.mu.hurried(now) && !s.mu.behind())
+		go s.dispatch(tag.Class != Short && s.mu.hurried(now) && !s.mu.behind(now))
 	}
 	s.mu.Unlock()
 	select {
@@ -237,7 +237,7 @@ func (s *Scheduler) dispatch(polite bool) {
 		chosen := s.mu.round(now, now-began, room[:0])
 		more = s.mu.queue.len() > 0
 		s.mu.dispatching = more
-		polite = more && s.mu.first().tag.Class != Short && s.mu.hurried(now) && !s.mu.behind()
+		polite = more && s.mu.first().tag.Class != Short && s.mu.hurried(now) && !s.mu.behind(now)
 		s.mu.Unlock()
 		for _, w := range chosen {
 			if w.tag.Class == Short {
@@ -255,7 +255,7 @@ func (s *Scheduler) awaitCore(before time.Duration, polite bool) time.Duration {
 		s.o.Yield(polite)
 		s.mu.Lock()
 		now := s.now()
-		busy := s.requestsCame(now) && now-before > idleYield && !s.mu.behind()
+		busy := s.requestsCame(now) && now-before > idleYield && !s.mu.behind(now)
 		if s.shortWaiting.Load() > 0 || yields == maxYields { // the queue's order decides
 			return now
 		}
