@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,10 +20,11 @@ func memTablesLeaveRoomForBlocks(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes)), insert(testTable, "k", "", 1, "v"))
 	check(t, e.db.Flush())
+	var scans []io.Closer
 	for range 5 {
 		scan, err := e.db.NewIter(nil)
 		check(t, err)
-		defer func() { check(t, scan.Close()) }()
+		scans = append(scans, scan)
 		for range 8 { // fills a memtable of the full size
 			apply(t, e, insert(testTable, "large", "", 1, strings.Repeat("x", cacheBytes/4)))
 		}
@@ -39,6 +41,16 @@ func memTablesLeaveRoomForBlocks(t *testing.T) {
 	}
 	if misses := e.db.Metrics().BlockCache.Misses - before.BlockCache.Misses; misses > 0 {
 		t.Errorf("reading a row again missed the block cache %d times; memtables: %+v", misses, before.MemTable)
+	}
+	time.Sleep(time.Minute)
+	for _, scan := range scans {
+		check(t, scan.Close())
+	}
+	time.Sleep(2 * paceSecondLook)
+	synctest.Wait()
+	after := e.db.Metrics().MemTable
+	if room := e.cache.MaxSize() - e.cacheRoom.reserved - int64(after.Size+after.ZombieSize); room > cacheBytes {
+		t.Errorf("after the scans, blocks may take %d bytes", room)
 	}
 }
 

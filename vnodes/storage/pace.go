@@ -70,6 +70,9 @@ func (e *Engine) watchPace() {
 		}
 		m := e.db.Metrics()
 		e.cacheRoom.follow(int64(m.MemTable.Size + m.MemTable.ZombieSize))
+		if m.MemTable.ZombieCount > 1 { // Pebble keeps one for reuse, and doesn't report when a scan releases the others
+			again = time.After(paceSecondLook)
+		}
 		e.pace.sublevels.Store(m.Levels[0].Sublevels)
 		rate := paceOf(int(m.Levels[0].Sublevels), m.MemTable.Size*memTableBytes/uint64(e.memTable), e.shares.BrakeRate)
 		if before := e.pace.rate.Swap(rate); (before == 0) != (rate == 0) {
