@@ -350,6 +350,9 @@ func (c *cluster) Timestamp() int64 { return c.clock.Tentative() }
 // TimestampsAheadUntil is when the wall clock will have caught up with Timestamp, µs; 0 unless it was set back.
 func (c *cluster) TimestampsAheadUntil() int64 { return c.clock.AheadUntil() }
 
+// ClockUnchecked reports whether the clock was neither compared nor written with yet.
+func (c *cluster) ClockUnchecked() bool { return c.clock.Unchecked() }
+
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }
 

@@ -98,8 +98,10 @@ func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 
 func (c *Coordinator) transact(ctx context.Context, r *Request) error {
 	sched.From(ctx).AwaitsSync()
-	if err := c.Clock.AdmitWrite(); err != nil && !r.ReadOnly {
-		return &coordinator.ClockSkew{Why: err}
+	if !r.ReadOnly {
+		if err := c.Clock.AdmitWrite(); err != nil {
+			return &coordinator.ClockSkew{Why: err}
+		}
 	}
 	t := &transactor{c: c, r: r, client: ctx, begun: time.Now(), span: c.Traces.Span(r.Trace, "coordinator")}
 	t.ownTimeout = coordinator.TimeoutOf(ctx)

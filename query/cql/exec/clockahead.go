@@ -9,6 +9,9 @@ import (
 // aheadClock is a Cluster whose timestamps can be ahead of its wall clock (clock.HLC.AheadUntil).
 type aheadClock interface{ TimestampsAheadUntil() int64 }
 
+// uncheckedClock is a Cluster whose first write may have to wait (clock.HLC.AdmitWrite).
+type uncheckedClock interface{ ClockUnchecked() bool }
+
 // ownStampMargin tells a client's timestamp from one that the node gave a moment ago. While the node's timestamps are
 // ahead, they advance by only a microsecond each.
 const ownStampMargin = time.Second

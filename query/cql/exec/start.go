@@ -73,6 +73,9 @@ func (x *Executor) startWrite(ctx context.Context, p *plan.Plan, w *plan.Write, 
 	if params.ValueBytes() > maxStartedBytes || x.started.writes.Load() >= maxStartedWrites || checkWriteLevel(w, params.Level) != nil {
 		return false
 	}
+	if clock, ok := x.node.(uncheckedClock); ok && clock.ClockUnchecked() {
+		return false // the write may wait for a comparison of the clocks, and the caller must not
+	}
 	s := newStartedWrite()
 	s.x, s.ctx, s.plan, s.params, s.done = x, ctx, p, params, done // the rest of the request is zero
 	s.rows, s.env.Room = s.row[:0], s.room
