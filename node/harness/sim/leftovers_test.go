@@ -142,3 +142,16 @@ func TestRowsThatAnAbsentNodeOwesAreKept(t *testing.T) {
 		s.wantOn(1, consistency.All, "SELECT count(*) FROM check.t", fmt.Sprint(leftoverRows))
 	})
 }
+
+func TestAJoinWithoutTheOnlyReplicaLeavesAGapInTheChangeLog(t *testing.T) {
+	tellTopology(t, "east east west west", 1, "'west': 1", func(s topologyStory) {
+		s.play("ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 16}")
+		s.fill(consistency.One, 20)
+		s.keepVotersInEast()
+		s.kill(3)
+		s.start(4, func(c *config.Config) { c.JoinWithout = []string{ip(3)} })
+		if table, _ := s.metadata(1).Catalog.Table("check", "t"); table.Log.LostUpTo() == 0 {
+			t.Errorf("consumers would take the lost streams for empty ones; the ring: %+v", s.node(1).Plan())
+		}
+	})
+}

@@ -233,9 +233,10 @@ func TestJoinWithoutEndsWithTheJoin(t *testing.T) {
 
 func TestJoinWithoutSkipsADeadNode(t *testing.T) {
 	tellTopology(t, "east east west west", 1, "'west': 1", func(s topologyStory) {
+		s.keepVotersInEast()
 		s.kill(3)
 		s.start(4, func(c *config.Config) { c.JoinWithout = []string{ip(3)} })
-		if n := s.node(1).Plan(); len(n.Moving)+len(n.Waiting) > 0 {
+		if n := s.node(1).Plan(); len(n.Moving)+len(n.Waiting) > 0 || len(n.Nodes) != 4 {
 			t.Errorf("the join has not ended: %+v", n)
 		}
 	})

@@ -154,11 +154,11 @@ func regainedRanges(now, next *metalog.State, self vnodes.HostID) (all []unowned
 	return all
 }
 
-// regains reports whether a new replica of a range has been no replica of it at some point since an earlier state.
-// lacks says that a move has ended without the node, which has yet to fetch the range.
+// regains reports whether a new replica of a range was no replica of it in an earlier state. lacks says that a move has
+// ended without the node, which has yet to fetch the range.
+//
+// A node that has skipped states while it was absent keeps the rows of which it was a replica before. It still serves
+// them, and they may be the only copy of a write.
 func regains(self vnodes.HostID, before, after *vnodes.Replicas, lacks bool) bool {
-	if vnodes.Includes(after.Old, self) {
-		return lacks && !before.Contains(self)
-	}
-	return !vnodes.Includes(before.New, self)
+	return !before.Contains(self) && (lacks || !vnodes.Includes(after.Old, self))
 }

@@ -40,6 +40,18 @@ func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) err
 	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, lostRanges) })
 }
 
+// recordSkippedChanges does the same for the ranges that move without a member in ignore_dead_nodes. It includes the
+// losses of removed members, because a change log accepts only one report for each ring.
+func (tm *Manager) recordSkippedChanges(ctx context.Context, st *metalog.State, lost func(*vnodes.Node) bool) error {
+	if !slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool { return !isRemoving(n) && lost(n) }) {
+		return nil
+	}
+	skipped := func(st *metalog.State, t *schema.Table) []vnodes.Range {
+		return rangesLostWith(st, t, func(r *vnodes.Replicas, n *vnodes.Node) bool { return isRemoving(n) || r.Moving() && lost(n) })
+	}
+	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, skipped) })
+}
+
 // RecordAcceptedLoss records a schema.Loss in each change log that a failover may lose changes of. It precedes the
 // failover, which lets the readers go on.
 func (tm *Manager) RecordAcceptedLoss(ctx context.Context, st *metalog.State, mayLose func([]*vnodes.Node) bool) error {
@@ -118,12 +130,15 @@ func lostStreams(st *metalog.State, t *schema.Table, lost func(*metalog.State, *
 }
 
 // lostRanges returns the ranges of a table in which only removed members may have a write that was acknowledged at QUORUM.
-func lostRanges(st *metalog.State, t *schema.Table) (ranges []vnodes.Range) {
+func lostRanges(st *metalog.State, t *schema.Table) []vnodes.Range {
+	return rangesLostWith(st, t, func(_ *vnodes.Replicas, n *vnodes.Node) bool { return isRemoving(n) })
+}
+
+func rangesLostWith(st *metalog.State, t *schema.Table, lost func(*vnodes.Replicas, *vnodes.Node) bool) (ranges []vnodes.Range) {
 	replication := st.Catalog.ReplicationOf(t, st.Ring)
-	survives := func(n *vnodes.Node) bool { return n.State != vnodes.StateRemoving }
 	for _, r := range st.Ring.Place(replication).Ranges() {
 		old := r.Replicas.Old
-		removed := slices.DeleteFunc(slices.Clone(old), survives)
+		removed := slices.DeleteFunc(slices.Clone(old), func(n *vnodes.Node) bool { return !lost(r.Replicas, n) })
 		if len(removed) == 0 {
 			continue
 		}

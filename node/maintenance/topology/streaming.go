@@ -66,7 +66,7 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		clear(applied) // the next attempt may do without a source that no longer answers
 		return err
 	}
-	if err := tm.Store.Sync(); err != nil {
+	if err := errors.Join(tm.Store.Sync(), tm.recordSkippedChanges(ctx, st, tm.lostMembers(st, applied))); err != nil {
 		return err
 	}
 	if st.Datacenters.Any(vnodes.Returning) {
