@@ -26,10 +26,10 @@ that two hours hold about a year of them. At the end, the last backup is restore
 
 --fill gives the test a real size. Each node gets SIZE of rows and a tenth of that as memory. Those
 rows are read, overwritten and deleted at half of what the cluster can serve. Maintenance and faults
-then take longer: with 5GiB, the test needs 60 GiB of disk space, and an hour for each cycle of faults.
+then take longer: with 5GiB, the test needs 60 GiB of disk space, and an hour or more for each cycle.
 
 The exit status is 1 if a write is lost, a deleted row returns, the cluster does not recover by
-itself, or the run is interrupted. A run of 20 minutes or more also fails if disk space, memory,
+itself, or the run is interrupted. A run of four cycles, or 20 minutes without --fill, also fails if disk space, memory,
 files, metadata or CPU per request grow by over 20% from its second quarter to its last.
 
 Examples:

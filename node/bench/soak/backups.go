@@ -16,14 +16,17 @@ type contents struct {
 }
 
 // backUpDaily takes backups under load. A fault may fail one of them, but not the last, which follows all faults.
-// Filled nodes get one backup in each cycle instead, during its first join.
+// Filled nodes get one backup in each cycle instead, during its first join, and that must succeed.
 func (r *run) backUpDaily(ctx context.Context, faultsDone <-chan struct{}) error {
 	due := time.Tick(r.day())
 	if r.Fill > 0 {
 		due = r.joinBegins
 	}
 	err := each(ctx, faultsDone, due, func() error {
-		if err := r.backUp(ctx); err != nil {
+		err := r.backUp(ctx)
+		if err != nil && r.Fill > 0 {
+			return err
+		} else if err != nil {
 			r.note("%v", err)
 		}
 		return nil

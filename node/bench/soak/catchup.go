@@ -13,7 +13,7 @@ const repairAge = "nodedb_repair_age_seconds"
 
 // catchUp waits until repair and purging have made up for a cycle's faults, which have just ended. Ranges are neither
 // repaired nor purged while they move, and with a fill they move for most of a cycle.
-func (r *run) catchUp(ctx context.Context) error {
+func (r *run) catchUp(ctx context.Context, cycleBegan time.Time) error {
 	ended := time.Now()
 	r.say("waiting for repair and purging to catch up")
 	err := r.timed("repair after a cycle", ended, func() error {
@@ -28,7 +28,7 @@ func (r *run) catchUp(ctx context.Context) error {
 			if err := r.faults.cluster.Nodes[0].GetJSON(ctx, "/v1/tables", &space); err != nil {
 				return err
 			}
-			return purgedUpTo(&space, r.filled, ended.Add(-r.day()))
+			return purgedUpTo(&space, r.filled, cycleBegan.Add(-r.grace()))
 		})
 	})
 	if err != nil {
@@ -45,7 +45,11 @@ func (r *run) repairedSince(ctx context.Context, since time.Time) error {
 		if err != nil {
 			return err
 		}
-		if age := metrics[repairAge]; age >= waited {
+		age, ok := metrics[repairAge]
+		if !ok {
+			return fmt.Errorf("node %d does not report %s", n.Index, repairAge)
+		}
+		if age >= waited {
 			return fmt.Errorf("node %d has a range that was not repaired for %.0f s", n.Index, age)
 		}
 	}

@@ -13,8 +13,10 @@ import (
 const (
 	// maxGrowth is by how much the last quarter may exceed the second. The first quarter fills tables and caches.
 	maxGrowth = 0.2
-	quarters  = 4
-	mib       = 1 << 20
+	// maxSkipped is the part of the operations on filled tables that may be skipped.
+	maxSkipped = 0.25
+	quarters   = 4
+	mib        = 1 << 20
 )
 
 // A plot shows the sum of one value of the samples, divided by the sum of another.
@@ -144,6 +146,14 @@ func (r *Report) count(byQuarter [quarters]sums) (missing error) {
 		}
 	}
 	return missing
+}
+
+// keptUp returns an error if the cluster has served too little of its load for the run to mean anything.
+func (r *Report) keptUp() error {
+	if scheduled := r.Operations + r.Skipped; float64(r.Skipped) > maxSkipped*float64(scheduled) {
+		return fmt.Errorf("%d of %d operations were skipped, because the cluster was too far behind", r.Skipped, scheduled)
+	}
+	return nil
 }
 
 // judge fills in the growth. It returns an error for each plot that has grown, and each activity that has stopped.

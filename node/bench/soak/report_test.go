@@ -43,6 +43,14 @@ func TestVerdictRequiresAllMaintenance(t *testing.T) {
 	}
 }
 
+func TestVerdictRequiresMostOfTheLoad(t *testing.T) {
+	want(t, "no fill", new(Report).keptUp(), nil)
+	want(t, "a quarter", (&Report{Operations: 75, Skipped: 25}).keptUp(), nil)
+	if (&Report{Operations: 74, Skipped: 26}).keptUp() == nil {
+		t.Error("a run that skipped over a quarter has passed")
+	}
+}
+
 func TestQuartersHaveWholeCycles(t *testing.T) {
 	for minutes, cycles := range map[time.Duration]int{3: 1, 19: 3, 20: 4, 39: 4, 120: 24} {
 		if got := (scale{}).cyclesOf(minutes * time.Minute); got != cycles {

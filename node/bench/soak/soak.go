@@ -121,7 +121,7 @@ func (r *run) report() (*Report, error) {
 	case report.Cycles < r.cyclesOf(r.Duration):
 		return report, nil
 	case r.Duration >= r.judged():
-		return report, report.judge(r.chart.byQuarter)
+		unmet = report.judge(r.chart.byQuarter)
 	}
-	return report, unmet
+	return report, errors.Join(unmet, report.keptUp())
 }

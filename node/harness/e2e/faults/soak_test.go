@@ -18,10 +18,11 @@ import (
 
 // runSoak runs nodedb bench soak, and checks that it leaves no node and no data behind. With interrupt, the command gets
 // a Ctrl-C at its first fault.
-func runSoak(t *testing.T, duration time.Duration, interrupt bool) (report soak.Report, status int) {
+func runSoak(t *testing.T, duration time.Duration, interrupt bool, flags ...string) (report soak.Report, status int) {
 	data, prefix := t.TempDir(), e2e.NewPrefix()
 	cmd := exec.CommandContext(t.Context(), e2e.Binary(), "bench", "soak", "--json", "--duration", duration.String(),
 		"--rate", "2", "--addresses", prefix, "--data", data, "--output", t.TempDir())
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), "NODEDB_SECURE=true") // the nodes must not inherit it
 	var stdout strings.Builder
 	cmd.Stdout = &stdout
@@ -63,6 +64,14 @@ func TestSoak(t *testing.T) {
 		if info, err := os.Stat(filepath.Join(report.Output, name)); err != nil || info.Size() == 0 {
 			t.Errorf("%s is missing or empty: %v", name, err)
 		}
+	}
+}
+
+func TestSoakWithAFill(t *testing.T) {
+	testscale.Require(t, testscale.Campaign)
+	report, status := runSoak(t, soak.MinDuration, false, "--fill", "256MiB")
+	if status != 0 || !report.Restored || report.Operations == 0 || report.P99 == 0 || report.Amplification < 1 {
+		t.Errorf("status %d: %+v", status, report)
 	}
 }
 
