@@ -72,7 +72,7 @@ func (tm *Manager) finishChange(ctx context.Context, st *metalog.State) error {
 	if err := tm.maintainVoters(ctx, st); err != nil {
 		return err
 	}
-	if err := tm.recordLostChanges(ctx, st); err != nil {
+	if err := tm.recordLostChanges(ctx, st, isRemoving); err != nil {
 		return err
 	}
 	entry := &metalog.Entry{Kind: metalog.EntrySettle, Absences: debts}

@@ -30,26 +30,18 @@ func Losses(st *metalog.State) []api.LostKeyspace {
 	})
 }
 
-// recordLostChanges records a schema.Loss in each change log that may lose changes with the removed members. It precedes
-// the end of the move, because from then on readers would take a lost stream for an empty one. A refusal does not hold
-// up the move, which the cause of the refusal may be waiting for.
-func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State) error {
-	if !slices.ContainsFunc(st.Members, func(m metalog.Member) bool { return m.State == vnodes.StateRemoving }) {
+// recordLostChanges records a schema.Loss in each change log that may lose changes with the removed members, or in the
+// ranges that move without a member that lost reports. It precedes the end of the move, because from then on readers
+// would take a lost stream for an empty one. A refusal does not hold up the move, which the cause of the refusal may be
+// waiting for.
+func (tm *Manager) recordLostChanges(ctx context.Context, st *metalog.State, lost func(*vnodes.Node) bool) error {
+	if !slices.ContainsFunc(st.Ring.Nodes(), lost) {
 		return nil
 	}
-	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, lostRanges) })
-}
-
-// recordSkippedChanges does the same for the ranges that move without a member in ignore_dead_nodes. It includes the
-// losses of removed members, because a change log accepts only one report for each ring.
-func (tm *Manager) recordSkippedChanges(ctx context.Context, st *metalog.State, lost func(*vnodes.Node) bool) error {
-	if !slices.ContainsFunc(st.Ring.Nodes(), func(n *vnodes.Node) bool { return !isRemoving(n) && lost(n) }) {
-		return nil
-	}
-	skipped := func(st *metalog.State, t *schema.Table) []vnodes.Range {
+	ranges := func(st *metalog.State, t *schema.Table) []vnodes.Range {
 		return rangesLostWith(st, t, func(r *vnodes.Replicas, n *vnodes.Node) bool { return isRemoving(n) || r.Moving() && lost(n) })
 	}
-	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, skipped) })
+	return tm.recordGaps(ctx, st, false, func(t *schema.Table) []int { return lostStreams(st, t, ranges) })
 }
 
 // RecordAcceptedLoss records a schema.Loss in each change log that a failover may lose changes of. It precedes the

@@ -66,7 +66,12 @@ func (tm *Manager) streamRanges(ctx context.Context, st *metalog.State) error {
 		clear(applied) // the next attempt may do without a source that no longer answers
 		return err
 	}
-	if err := errors.Join(tm.Store.Sync(), tm.recordSkippedChanges(ctx, st, tm.lostMembers(st, applied))); err != nil {
+	if err := tm.Store.Sync(); err != nil {
+		return err
+	}
+	lost := tm.lostMembers(st, applied)
+	skipped := func(n *vnodes.Node) bool { return !isRemoving(n) && lost(n) } // only this node knows its ignore_dead_nodes
+	if err := tm.recordLostChanges(ctx, st, skipped); err != nil {
 		return err
 	}
 	if st.Datacenters.Any(vnodes.Returning) {
