@@ -25,7 +25,7 @@ var singleValued = map[string]string{
 	"restore": "id to as from-cluster",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +
 		"sink-tls-key max-record-size",
-	"bench": "keys driver consistency keyspace addresses peer peer-binary binary sync peer-sync",
+	"bench": "keys driver consistency keyspace addresses peer peer-binary binary sync peer-sync fill",
 	"undo":  "from to", "ring": "svg", "scrub": "encryption-key-file encryption-key-command", "verify": "digest archive",
 	"cert": "dir", "tablestats": "sort", "cfstats": "sort", "toppartitions": "s interval", "compact": "partition",
 	"garbagecollect": "granularity jobs", "repair": "job-threads", "snapshot": "tag ttl", "rebuild": "tokens sources",

@@ -43,15 +43,15 @@ type filledTable struct {
 // A slot's row is in the state acknowledged, or in the state sent while a write is in flight. Only one worker changes it.
 type slot struct{ acknowledged, sent atomic.Uint32 }
 
-// A rowState has the number of the slot's deleted rows, and in its lowest byte the version of the current row. Version 0
+// A rowState has the number of the slot's deleted rows, and in its lowest byte the revision of the current row. Revision 0
 // means that the row is not inserted yet. Every write raises the state.
 type rowState uint32
 
-const firstVersion, lastVersion = 1, math.MaxUint8
+const firstRevision, lastRevision = 1, math.MaxUint8
 
-func stateOf(generation, version int) rowState { return rowState(generation<<8 | version) }
-func (s rowState) generation() int             { return int(s >> 8) }
-func (s rowState) version() int                { return int(s & lastVersion) }
+func stateOf(generation, revision int) rowState { return rowState(generation<<8 | revision) }
+func (s rowState) generation() int              { return int(s >> 8) }
+func (s rowState) revision() int                { return int(s & lastRevision) }
 
 // newFilledTables returns tables whose values take fill bytes together.
 func newFilledTables(seed uint64, fill int64, grace time.Duration) []*filledTable {
@@ -84,8 +84,8 @@ func newFilledTables(seed uint64, fill int64, grace time.Duration) []*filledTabl
 	for i, t := range tables {
 		t.seed, t.slots = seed+uint64(i), make([]slot, fill*int64(t.percent)/100/filledValue)
 		for s := range t.slots {
-			t.slots[s].acknowledged.Store(firstVersion)
-			t.slots[s].sent.Store(firstVersion)
+			t.slots[s].acknowledged.Store(firstRevision)
+			t.slots[s].sent.Store(firstRevision)
 		}
 	}
 	return tables
@@ -100,14 +100,14 @@ func (t *filledTable) fullName() string {
 
 func (t *filledTable) id(slot int, s rowState) int { return s.generation()*len(t.slots) + slot }
 
-// appendValue appends one version of a row's value as hexadecimal digits. Its first byte is the version.
-func (t *filledTable) appendValue(to []byte, id, version int) []byte {
-	random := rand.NewPCG(t.seed, uint64(id)<<8|uint64(version))
+// appendValue appends one revision of a row's value as hexadecimal digits. Its first byte is the revision.
+func (t *filledTable) appendValue(to []byte, id, revision int) []byte {
+	random := rand.NewPCG(t.seed, uint64(id)<<8|uint64(revision))
 	var raw [filledValue]byte
 	for at := 0; at < len(raw); at += 8 {
 		binary.LittleEndian.PutUint64(raw[at:], random.Uint64())
 	}
-	raw[0] = byte(version)
+	raw[0] = byte(revision)
 	return hex.AppendEncode(to, raw[:])
 }
 
@@ -127,9 +127,9 @@ func (t *filledTable) expand(template string, slot int, s rowState) string {
 	case !ok:
 		return template
 	case t.sql:
-		return before + `'\x` + string(t.appendValue(nil, id, s.version())) + "'" + after
+		return before + `'\x` + string(t.appendValue(nil, id, s.revision())) + "'" + after
 	}
-	return before + "0x" + string(t.appendValue(nil, id, s.version())) + after
+	return before + "0x" + string(t.appendValue(nil, id, s.revision())) + after
 }
 
 // operate reads, overwrites or replaces the row of a slot.
@@ -138,7 +138,7 @@ func (t *filledTable) operate(ctx context.Context, c *client, slot int, random *
 	switch choice := random.IntN(10); {
 	case choice < readsInTen:
 		return t.read(ctx, c, t.reads[random.IntN(len(t.reads))], slot)
-	case choice < readsInTen+overwritesInTen && now.version() < lastVersion:
+	case choice < readsInTen+overwritesInTen && now.revision() < lastRevision:
 		return t.write(ctx, c, slot, now+1, t.expand(t.writes[updated], slot, now+1))
 	}
 	empty := stateOf(now.generation()+1, 0)
@@ -154,7 +154,7 @@ func (t *filledTable) write(ctx context.Context, c *client, slot int, next rowSt
 		return err
 	}
 	t.slots[slot].acknowledged.Store(uint32(next))
-	if next.version() > 0 {
+	if next.revision() > 0 {
 		c.traffic.written.Add(filledValue)
 	}
 	return nil
@@ -197,11 +197,11 @@ func (t *filledTable) parse(row string) (slot int, s rowState, _ error) {
 	key, value, _ := strings.Cut(row, "|")
 	_, digits, _ := strings.Cut(value, "x")
 	id, errID := strconv.Atoi(key)
-	version, errVersion := strconv.ParseUint(digits[:min(2, len(digits))], 16, 8)
-	if errID != nil || errVersion != nil || id < 0 || digits != string(t.appendValue(nil, id, int(version))) {
+	revision, errRevision := strconv.ParseUint(digits[:min(2, len(digits))], 16, 8)
+	if errID != nil || errRevision != nil || id < 0 || digits != string(t.appendValue(nil, id, int(revision))) {
 		return 0, 0, fmt.Errorf("%w: row %.60s was never written", errWrong, row)
 	}
-	return id % len(t.slots), stateOf(id/len(t.slots), int(version)), nil
+	return id % len(t.slots), stateOf(id/len(t.slots), int(revision)), nil
 }
 
 // compare requires that a row has the writes up to least, and none beyond most.
@@ -211,9 +211,9 @@ func (t *filledTable) compare(slot int, got, least, most rowState) error {
 	case got.generation() < least.generation():
 		return fmt.Errorf("%w: row %d", errReturned, id)
 	case got < least:
-		return fmt.Errorf("%w: row %d has version %d instead of %d", errLost, id, got.version(), least.version())
+		return fmt.Errorf("%w: row %d has revision %d instead of %d", errLost, id, got.revision(), least.revision())
 	case got > most:
-		return fmt.Errorf("%w: version %d of row %d was never written", errWrong, got.version(), id)
+		return fmt.Errorf("%w: revision %d of row %d was never written", errWrong, got.revision(), id)
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func (t *filledTable) verify(ctx context.Context, c *client, want stateRange) er
 		}
 	}
 	for slot, least := range want.least {
-		if !seen[slot] && least.version() > 0 && least.generation() == want.most[slot].generation() {
+		if !seen[slot] && least.revision() > 0 && least.generation() == want.most[slot].generation() {
 			return fmt.Errorf("%w: row %d", errLost, t.id(slot, least))
 		}
 	}

@@ -35,7 +35,7 @@ func (t *filledTable) writeCSV(to io.Writer) error {
 	line := []byte("part,id,tag,v\n")
 	for slot := range t.slots {
 		line = fmt.Appendf(line, "%d,%d,%d%s", slot/partitionRows, slot, slot, prefix)
-		if _, err := out.Write(append(t.appendValue(line, slot, firstVersion), '\n')); err != nil {
+		if _, err := out.Write(append(t.appendValue(line, slot, firstRevision), '\n')); err != nil {
 			return err
 		}
 		line = line[:0]

@@ -32,10 +32,10 @@ func TestFilledTablesCatchLostWritesAndReturnedDeletes(t *testing.T) {
 			exec(table.sql, table.expand(template, 0, 0))
 		}
 		for s := range table.slots {
-			exec(table.sql, table.expand(table.writes[inserted], s, firstVersion))
+			exec(table.sql, table.expand(table.writes[inserted], s, firstRevision))
 		}
 		atFirst, now := table.acknowledged(), rowState(0)
-		for now.generation() == 0 || now.version() == firstVersion {
+		for now.generation() == 0 || now.revision() == firstRevision {
 			want(t, table.name, table.operate(ctx, c, slot, random), nil)
 			now = table.acknowledged()[slot]
 		}
@@ -48,7 +48,7 @@ func TestFilledTablesCatchLostWritesAndReturnedDeletes(t *testing.T) {
 		exec(table.sql, strings.Replace(table.expand(table.writes[updated], slot, now), "x0", "x00000", 1))
 		verify("a changed value", errWrong)
 		write(updated, now)
-		earlier := stateOf(now.generation()-1, firstVersion)
+		earlier := stateOf(now.generation()-1, firstRevision)
 		write(inserted, earlier)
 		verify("a returned row", errReturned)
 		write(deleted, earlier)
@@ -58,17 +58,17 @@ func TestFilledTablesCatchLostWritesAndReturnedDeletes(t *testing.T) {
 	}
 }
 
-func TestARowIsReplacedBeforeItsVersionOverflows(t *testing.T) {
+func TestARowIsReplacedBeforeItsRevisionOverflows(t *testing.T) {
 	c, ctx := startNode(t), t.Context()
 	_, _, err := c.run(ctx, false, "CREATE KEYSPACE soak WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	table := newFilledTables(1, 10*filledValue, time.Hour)[0]
 	_, _, errTable := c.run(ctx, false, table.expand(table.schema[0], 0, 0))
 	want(t, "create", errors.Join(err, errTable), nil)
 	for seed := range uint64(20) {
-		last := stateOf(int(2*seed), lastVersion)
+		last := stateOf(int(2*seed), lastRevision)
 		want(t, "insert", table.write(ctx, c, 0, last, table.expand(table.writes[inserted], 0, last)), nil)
 		want(t, "operate", table.operate(ctx, c, 0, rand.New(rand.NewPCG(seed, 0))), nil)
-		if got := table.acknowledged()[0]; got != last && got != stateOf(last.generation()+1, firstVersion) {
+		if got := table.acknowledged()[0]; got != last && got != stateOf(last.generation()+1, firstRevision) {
 			t.Fatalf("state %#x follows %#x", got, last)
 		}
 		_, _, err = c.run(ctx, false, table.expand(table.writes[deleted], 0, table.acknowledged()[0]))
