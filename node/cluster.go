@@ -350,8 +350,8 @@ func (c *cluster) Timestamp() int64 { return c.clock.Tentative() }
 // TimestampsAheadUntil is when the wall clock will have caught up with Timestamp, µs; 0 unless it was set back.
 func (c *cluster) TimestampsAheadUntil() int64 { return c.clock.AheadUntil() }
 
-// ClockUnchecked reports whether the clock was neither compared nor written with yet.
-func (c *cluster) ClockUnchecked() bool { return c.clock.Unchecked() }
+// ClockUnchecked reports whether the clock has yet to be compared with another node's.
+func (c *cluster) ClockUnchecked() bool { return c.clock.NeedsComparison() }
 
 // Seconds is now for TTLs.
 func (c *cluster) Seconds() int64 { return c.clock.Seconds() }

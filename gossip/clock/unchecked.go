@@ -37,8 +37,11 @@ func (c *HLC) AwaitCheck(ctx context.Context) error {
 // NoteContact records that another node can be reached, so that a comparison of the clocks is about to follow.
 func (c *HLC) NoteContact() { c.contacted.Store(true) }
 
-// AwaitsComparison reports whether the clock is Unchecked, and a node that can check it has been reached.
-func (c *HLC) AwaitsComparison() bool { return c.Unchecked() && !c.alone.Load() && c.contacted.Load() }
+// NeedsComparison reports whether the clock is Unchecked, and the cluster has another node that could check it.
+func (c *HLC) NeedsComparison() bool { return !c.alone.Load() && c.Unchecked() }
+
+// AwaitsComparison reports whether the clock NeedsComparison, and such a node has been reached.
+func (c *HLC) AwaitsComparison() bool { return c.NeedsComparison() && c.contacted.Load() }
 
 // AdmitWrite returns why a statement may not write with this clock, or nil. It waits while AwaitsComparison is true,
 // because a single write with a fast clock would keep the node from writing until that time has come.
