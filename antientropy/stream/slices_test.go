@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +38,9 @@ func TestSlicesFindTheSameDifferences(t *testing.T) {
 			k.fillForSlices(slice)
 			for n := range 90 {
 				k.nodes[n%3].write(insert(37*n, n%2, 20, "only here"))
+			}
+			for i, r := range k.nodes { // rows that are larger than a slice and a page
+				r.write(insert(100+i, 2, 20, strings.Repeat("x", maxPageBytes+1)))
 			}
 			out := k.repair()
 			k.equal()

@@ -59,7 +59,7 @@ func TestBlocksGetHalfToAllOfTheCache(t *testing.T) {
 	for _, size := range []int64{8 << 20, 128 << 20, 256 << 20, 1 << 30} {
 		var room cacheRoom
 		cache := room.newCache(size, memTable)
-		for _, used := range []int64{0, 1 << 20, memTable, 2 * memTable, 9 * memTable, 0} {
+		for _, used := range []int64{0, 1 << 20, memTable, 2 * memTable, 9 * memTable, heldMemTables * memTable, 0} {
 			room.follow(used)
 			if got, want := cache.MaxSize()-room.reserved-used, max(size-used, size/2); got != want {
 				t.Errorf("cache of %d, memtables of %d: blocks get %d bytes, want %d", size, used, got, want)

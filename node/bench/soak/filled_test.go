@@ -19,7 +19,8 @@ func TestFilledTablesCatchLostWritesAndReturnedDeletes(t *testing.T) {
 	}
 	exec(false, "CREATE KEYSPACE soak WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
 	want(t, "create", createAll(ctx, c, nil), nil)
-	for _, table := range newFilledTables(1, 50*filledValue, time.Hour) {
+	// The largest table is read in two slices, and another has many partitions.
+	for _, table := range newFilledTables(1, 2*scanRows*filledValue, time.Hour) {
 		const slot = 1
 		write := func(statement stage, s rowState) { exec(table.sql, table.expand(table.writes[statement], slot, s)) }
 		verify := func(what string, err error) {
