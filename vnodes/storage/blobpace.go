@@ -45,5 +45,5 @@ func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
 	if !bs.holdsChunks(id) {
 		return bs.compactor.compact(ctx, lower, upper)
 	}
-	return bs.db.Compact(ctx, lower, upper, false)
+	return bs.compactSpan(ctx, lower, upper)
 }

@@ -192,7 +192,7 @@ func (r *blobRewriter) rewrite(ctx context.Context, id row.StorageID, p *blobPie
 	watcher.Go(func() { r.watchUrgency(watching, id) })
 	defer watcher.Wait()
 	defer stop()
-	if err := r.db.Compact(ctx, p.span.Start, p.span.End, false); err != nil {
+	if err := r.compactSpan(ctx, p.span.Start, p.span.End); err != nil {
 		return err
 	}
 	r.rewritten.Add(uint64(p.live))

@@ -234,5 +234,5 @@ func (bs *blobs) renewReferrers(ctx context.Context, damage []Damage) error {
 		bounds = append(bounds, files[i].Smallest.UserKey, append(bytes.Clone(files[i].Largest.UserKey), 0))
 	}
 	// One compaction takes the saved rows and all deletions down together, so no level is merged without them.
-	return bs.db.Compact(ctx, slices.MinFunc(bounds, bytes.Compare), slices.MaxFunc(bounds, bytes.Compare), false)
+	return bs.compactSpan(ctx, slices.MinFunc(bounds, bytes.Compare), slices.MaxFunc(bounds, bytes.Compare))
 }

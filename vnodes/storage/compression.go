@@ -199,7 +199,7 @@ func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
 			}
 		}
 		done := c.blobs.rewriter.want(pebble.KeyRange{Start: some[0].Start, End: end})
-		err := c.db.Compact(ctx, some[0].Start, end, false)
+		err := c.compactSpan(ctx, some[0].Start, end)
 		if done(); err != nil {
 			return err
 		}

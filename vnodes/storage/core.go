@@ -42,6 +42,7 @@ type engineCore struct {
 	doubt     inDoubt
 	pace      pace
 	flushing  flushState
+	manual    manualCompactions
 	memTable  int64 // bytes of one
 	shares    hardware.Shares
 	placement placement

@@ -227,7 +227,7 @@ func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 	compacted := make(chan struct{})
 	go func() {
 		defer close(compacted)
-		err = e.db.Compact(ctx, first.Start, first.End, false)
+		err = e.compactSpan(ctx, first.Start, first.End)
 	}()
 	for {
 		select {

@@ -41,7 +41,7 @@ func (d *dropper) compactDropped(ctx context.Context, _ *background.Run) error {
 		}
 		lower, _ := tableSpan(span.first)
 		_, upper := tableSpan(span.last)
-		if err := d.db.Compact(ctx, lower, upper, false); err != nil {
+		if err := d.compactSpan(ctx, lower, upper); err != nil {
 			return d.unlessEnding(err)
 		}
 	}

@@ -83,7 +83,7 @@ func (e *Engine) compactRested() {
 		if total, err := e.db.EstimateDiskUsage(lower, upper); err != nil || total > restWorth*fresh {
 			continue
 		}
-		if e.db.Compact(e.jobs.Context(), lower, upper, false) != nil {
+		if e.compactSpan(e.jobs.Context(), lower, upper) != nil {
 			return // the engine closes, or the disk fails; it is a courtesy
 		}
 	}

@@ -170,7 +170,7 @@ func (l *limitBench) fill() error {
 		}
 	}
 	lower, upper := tableSpan(limitTable)
-	return l.e.db.Compact(context.Background(), lower, upper, false)
+	return l.e.compactSpan(context.Background(), lower, upper)
 }
 
 // MeasureLimits measures, in an empty directory, what Pebble alone and the engine reach on this machine, each for about

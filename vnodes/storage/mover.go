@@ -194,7 +194,7 @@ func (m *Tablespaces) split(ctx context.Context, f *storedFile) ([]storedFile, e
 	if err := m.touch(*f.mixed); err != nil {
 		return nil, err
 	}
-	if err := m.db.Compact(ctx, f.mixed.Start, f.mixed.End, false); err != nil {
+	if err := m.compactSpan(ctx, f.mixed.Start, f.mixed.End); err != nil {
 		return nil, err
 	}
 	m.tried.Store(f.attempt(), nil)

@@ -237,8 +237,12 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			background.Signal(e.blobs.selection.look)
 			background.Signal(e.dropper.flushed)
 		},
-		CompactionBegin: e.blobs.begin,
-		CompactionEnd: func(pebble.CompactionInfo) {
+		CompactionBegin: func(info pebble.CompactionInfo) {
+			e.manual.begin(info)
+			e.blobs.begin(info)
+		},
+		CompactionEnd: func(info pebble.CompactionInfo) {
+			e.manual.end(info)
 			e.wroteFiles()
 			background.Signal(e.blobs.rewriter.look)
 		},

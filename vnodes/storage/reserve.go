@@ -96,7 +96,7 @@ func (c *compactor) compact(ctx context.Context, lower, upper []byte) error {
 		return err
 	}
 	if !c.space.watched || c.space.freeNow() >= c.space.floor+size {
-		return c.db.Compact(ctx, lower, upper, false)
+		return c.compactSpan(ctx, lower, upper)
 	}
 	return c.inTurn(ctx, func() error { return c.compactPieces(ctx, lower, upper) })
 }
@@ -169,7 +169,7 @@ func (c *compactor) runGuarded(ctx context.Context, from, to []byte) error {
 	result := make(chan error, 1)
 	c.jobs.Go(func() {
 		defer c.guard()()
-		result <- c.db.Compact(c.jobs.Context(), from, to, false)
+		result <- c.compactSpan(c.jobs.Context(), from, to)
 	})
 	select {
 	case err := <-result:

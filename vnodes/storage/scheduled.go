@@ -79,7 +79,7 @@ func (e *engineCore) urgency(job string) int {
 		if e.suspects.awaitsCompaction() {
 			least = sched.RecoveryUrgency
 		}
-		return min(max(int(e.pace.sublevels.Load())-calmL0, least), overdue)
+		return min(max(int(e.pace.sublevels.Load())-calmL0, e.manual.urgency(), least), overdue)
 	}
 	if e.flushing.awaited.Load() > 0 {
 		least = sched.MaxUrgency

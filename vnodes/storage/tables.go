@@ -363,7 +363,7 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 	if err := d.dropFiles(ctx, lower, upper); err != nil || !worth() {
 		return err
 	}
-	return d.db.Compact(ctx, lower, upper, false)
+	return d.compactSpan(ctx, lower, upper)
 }
 
 // nextStored gives the first storage id at or above id that follows the prefix in any key.

@@ -6,14 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// keyTrailerBytes is what Pebble adds to each key in an SSTable.
-const keyTrailerBytes = 8
+const (
+	// keyTrailerBytes is what Pebble adds to each key in an SSTable.
+	keyTrailerBytes = 8
+	// compactionsPerSweep is the time after which a sweep leaves further groups to the next one, because purging on all
+	// nodes waits for it.
+	compactionsPerSweep = 30 * time.Second
+)
 
 // zoneGroup is adjacent zones that are compacted together.
 type zoneGroup struct {
@@ -61,7 +67,11 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	}
 	zm.unsure = false
 	var lacksRoom error
+	began := time.Now()
 	for _, g := range c.worthwhile(groups) {
+		if time.Since(began) > compactionsPerSweep && !c.space.full.Load() {
+			break
+		}
 		switch err := c.compact(ctx, g.lower, g.upper); {
 		case errors.Is(err, storeapi.ErrDiskFull): // the next group may fit
 			lacksRoom = err

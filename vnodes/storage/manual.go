@@ -1,0 +1,59 @@
+package storage
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// overtakesPerUrgency is how many of Pebble's own compactions overtake a manual one for each step of urgency.
+const overtakesPerUrgency = 2
+
+// manualCompactions keeps the compactions that the engine asks for from starving. Pebble begins one only when no level
+// is above its target, and on a busy node the scheduler keeps some level there for good. So compactions gain urgency
+// while they overtake a manual one, until the backlog is gone. It is safe for concurrent use.
+type manualCompactions struct {
+	wanted    atomic.Int32 // calls of compactSpan
+	running   atomic.Int32 // compactions that Pebble did not choose by a level's score
+	overtakes atomic.Int32 // the other compactions that began while a call waited, since one of those began
+}
+
+// compactSpan compacts the keys between two bounds, level by level.
+func (e *engineCore) compactSpan(ctx context.Context, lower, upper []byte) error {
+	e.manual.wanted.Add(1)
+	defer e.manual.wanted.Add(-1)
+	return e.db.Compact(ctx, lower, upper, false)
+}
+
+func isByScore(info pebble.CompactionInfo) bool { return len(info.Input) > 0 && info.Input[0].Score > 0 }
+
+func (m *manualCompactions) waits() bool { return m.wanted.Load() > m.running.Load() }
+
+// begin is called when any compaction begins.
+func (m *manualCompactions) begin(info pebble.CompactionInfo) {
+	switch {
+	case !isByScore(info):
+		m.running.Add(1)
+		m.overtakes.Store(0)
+	case m.waits():
+		m.overtakes.Add(1)
+	default:
+		m.overtakes.Store(0)
+	}
+}
+
+// end is called when any compaction has ended.
+func (m *manualCompactions) end(info pebble.CompactionInfo) {
+	if !isByScore(info) {
+		m.running.Add(-1)
+	}
+}
+
+// urgency returns the least urgency of compactions. It has no upper bound.
+func (m *manualCompactions) urgency() int {
+	if !m.waits() {
+		return 0
+	}
+	return int(m.overtakes.Load()) / overtakesPerUrgency
+}

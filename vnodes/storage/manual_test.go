@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// busyNode stands in for the scheduler of a saturated node: compactions advance in proportion to their weight.
+type busyNode struct {
+	disk.FS
+	engine  atomic.Pointer[Engine] // nil: the node is not busy
+	perFile time.Duration          // without urgency
+}
+
+func (b *busyNode) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if e := b.engine.Load(); e != nil && category == "pebble-compaction" {
+		time.Sleep(b.perFile / time.Duration(1+e.urgency(compactionJob)))
+	}
+	return b.FS.Create(name, category)
+}
+
+// Compactions only just keep up with the writes, so some level is always above its target.
+func TestAManualCompactionEndsOnABusyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &busyNode{FS: disk.Memory(), perFile: 400 * time.Millisecond}
+		e := openTest(t, node, func(o *Options) { o.shrink = 1024 })
+		defer func() { check(t, e.Close()) }()
+		node.engine.Store(e)
+		ctx, stop := context.WithTimeout(t.Context(), 10*time.Minute)
+		var load sync.WaitGroup
+		defer load.Wait()
+		defer stop()
+		load.Go(func() {
+			random := rand.NewChaCha8([32]byte{})
+			for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+				cell := row.Cell{Column: 1, Timestamp: time.Now().UnixMicro(), Value: make([]byte, 1000)}
+				must(random.Read(cell.Value))
+				apply(t, e, spread(int(random.Uint64()%1000), cell))
+			}
+		})
+		time.Sleep(2 * time.Minute)
+		lower, upper := tableSpan(testTable)
+		check(t, e.compactSpan(ctx, lower, upper))
+		stop()
+		time.Sleep(time.Hour)
+		if running := e.manual.running.Load(); running != 0 {
+			t.Errorf("%d manual compactions still count as running", running)
+		}
+	})
+}
+
+func TestASweepLeavesSlowCompactionsToTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dead = 500 // rows at each end of the table
+		node := &busyNode{FS: disk.Crashable(), perFile: 2 * compactionsPerSweep}
+		z := newZonedTable(t, node)
+		for _, first := range []int{0, zonedRows - dead} {
+			for n := range dead {
+				apply(t, z.Engine, rowTombstone(first+n))
+			}
+			check(t, z.db.Flush()) // one file for both ends would be compacted at once
+		}
+		node.engine.Store(z.Engine)
+		for sweeps := 1; sweeps <= 2; sweeps++ {
+			z.sweep(noHorizon, zonedBytes)
+			freed := float64(zonedBytes-must(z.Size(testTable, everything))) / (dead * zonedRowBytes)
+			if math.Round(freed) != float64(sweeps) {
+				t.Errorf("%d sweeps have freed %.1f ends of the table", sweeps, freed)
+			}
+		}
+	})
+}
