@@ -13,22 +13,23 @@ const repairAge = "nodedb_repair_age_seconds"
 
 // catchUp waits until repair and purging have made up for a cycle's faults, which have just ended. Ranges are neither
 // repaired nor purged while they move, and with a fill they move for most of a cycle.
-func (r *run) catchUp(ctx context.Context, cycleBegan time.Time) error {
+func (r *run) catchUp(ctx context.Context) error {
 	ended := time.Now()
-	r.say("waiting for repair and purging to catch up")
+	r.say("waiting for repair to catch up")
 	err := r.timed("repair after a cycle", ended, func() error {
 		return r.faults.await(ctx, func(ctx context.Context) error { return r.repairedSince(ctx, ended) })
 	})
 	if err != nil {
 		return fmt.Errorf("repair has fallen behind: %w", err)
 	}
+	r.say("waiting for purging to catch up")
 	err = r.timed("purging after a cycle", ended, func() error {
 		return r.faults.await(ctx, func(ctx context.Context) error {
 			var space purge.Space
 			if err := r.faults.cluster.Nodes[0].GetJSON(ctx, "/v1/tables", &space); err != nil {
 				return err
 			}
-			return purgedUpTo(&space, r.filled, cycleBegan.Add(-r.grace()))
+			return purgedUpTo(&space, r.filled, ended.Add(-r.grace()))
 		})
 	})
 	if err != nil {

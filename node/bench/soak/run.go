@@ -216,7 +216,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 			}
 		}
 		if r.Fill > 0 {
-			if err := r.catchUp(ctx, began); err != nil {
+			if err := r.catchUp(ctx); err != nil {
 				return err
 			}
 		}

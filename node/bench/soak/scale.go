@@ -74,6 +74,8 @@ func (s scale) settings() map[string]string {
 	}
 	if s.fill == 0 {
 		maps.Copy(settings, smallNode)
+	} else {
+		settings["anti-entropy-throttle"] = "0" // its default is meant for a day of 24 hours
 	}
 	return settings
 }
