@@ -41,3 +41,12 @@ func TestNobodyFollowsAFastClockThatWasCorrected(t *testing.T) {
 		t.Errorf("the timestamps are %+d and %+d", a, b)
 	}
 }
+
+func TestOnlyAClockWithPeersNeedsAComparison(t *testing.T) {
+	m := newMachine(t, noon, 0)
+	for _, others := range []int{0, 2} {
+		if m.Judge(others, nil); m.NeedsComparison() != (others > 0) {
+			t.Errorf("with %d other nodes: NeedsComparison is %t", others, m.NeedsComparison())
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/harness/history"
+	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -172,6 +173,32 @@ func TestFirstWriteWaitsForTheComparisonOfClocks(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A connection's reader starts small writes itself. If it waited there, the connection's other requests would too.
+func TestAWriteThatMayWaitForTheClocksNeedsAWorker(t *testing.T) {
+	tell(t, 3, 1, func(s story) {
+		started := func() bool {
+			ctx, e, session := s.t.Context(), s.machines[2].alive().running().Engine(), &query.Session{}
+			prepared, err := e.Prepare(ctx, session, insertPlain, "")
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			params := &query.Params{Level: consistency.One, Timestamp: query.NoTimestamp}
+			return e.Start(ctx, session, prepared.ID, params, func(*query.Result, error) {})
+		}
+		s.kill(1)
+		s.kill(2)
+		s.bootWithClock(0, 3)
+		if started() {
+			s.t.Error("the write began before the clocks were compared")
+		}
+		s.allOn()
+		s.wantTimelyWrite(3)
+		if !started() {
+			s.t.Error("the write still needs a worker after the comparison")
+		}
+	})
 }
 
 func TestSingleNodeWithCorrectedClock(t *testing.T) {
