@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 )
 
 // overtakesPerUrgency is how many of Pebble's own compactions overtake a manual one for each step of urgency.
@@ -15,8 +17,8 @@ const overtakesPerUrgency = 2
 // while they overtake a manual one, until the backlog is gone. It is safe for concurrent use.
 type manualCompactions struct {
 	wanted    atomic.Int32 // calls of compactSpan
-	running   atomic.Int32 // compactions that Pebble did not choose by a level's score
-	overtakes atomic.Int32 // the other compactions that began while a call waited, since one of those began
+	running   atomic.Int32
+	overtakes atomic.Int32 // Pebble's own compactions that began while a call waited, since a manual one began
 }
 
 // compactSpan compacts the keys between two bounds, level by level.
@@ -26,14 +28,17 @@ func (e *engineCore) compactSpan(ctx context.Context, lower, upper []byte) error
 	return e.db.Compact(ctx, lower, upper, false)
 }
 
-func isByScore(info pebble.CompactionInfo) bool { return len(info.Input) > 0 && info.Input[0].Score > 0 }
+// isManual reports whether Pebble had no reason of its own for a compaction, such as a level's score.
+func isManual(info pebble.CompactionInfo) bool {
+	return (info.Reason == "default" || info.Reason == "move") && info.Input[0].Score == 0
+}
 
 func (m *manualCompactions) waits() bool { return m.wanted.Load() > m.running.Load() }
 
 // begin is called when any compaction begins.
 func (m *manualCompactions) begin(info pebble.CompactionInfo) {
 	switch {
-	case !isByScore(info):
+	case isManual(info):
 		m.running.Add(1)
 		m.overtakes.Store(0)
 	case m.waits():
@@ -45,15 +50,19 @@ func (m *manualCompactions) begin(info pebble.CompactionInfo) {
 
 // end is called when any compaction has ended.
 func (m *manualCompactions) end(info pebble.CompactionInfo) {
-	if !isByScore(info) {
+	if isManual(info) {
 		m.running.Add(-1)
 	}
 }
 
-// urgency returns the least urgency of compactions. It has no upper bound.
+// urgency returns the least urgency of compactions.
 func (m *manualCompactions) urgency() int {
 	if !m.waits() {
 		return 0
 	}
-	return int(m.overtakes.Load()) / overtakesPerUrgency
+	most := overdue
+	if m.running.Load() > 0 { // it may wait for that one, which can be long
+		most = sched.MaxUrgency
+	}
+	return min(int(m.overtakes.Load())/overtakesPerUrgency, most)
 }

@@ -4,14 +4,17 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -80,4 +83,36 @@ func TestASweepLeavesSlowCompactionsToTheNextOne(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAWholeTableIsCompactedInPieces(t *testing.T) {
+	var groups []zoneGroup
+	for i := range byte(5) {
+		groups = append(groups, zoneGroup{lower: []byte{i}, upper: []byte{i + 1}, bytes: maxJoinedBytes / 2, garbage: maxJoinedBytes})
+	}
+	c := compactor{part: part{engineCore: &engineCore{}}}
+	var bounds []byte
+	for _, g := range c.worthwhile(groups) {
+		bounds = slices.Concat(bounds, g.lower, g.upper)
+	}
+	if want := []byte{0, 2, 2, 4, 4, 5}; !slices.Equal(bounds, want) {
+		t.Errorf("the pieces have the bounds %v, want %v", bounds, want)
+	}
+}
+
+func TestOnlyAWaitForPebblesOwnCompactionsIsOverdue(t *testing.T) {
+	compaction := func(reason string, score float64) pebble.CompactionInfo {
+		return pebble.CompactionInfo{Reason: reason, Input: []pebble.LevelInfo{{Score: score}}}
+	}
+	var m manualCompactions
+	m.wanted.Store(2)
+	m.begin(compaction("default", 0))
+	for range overdue * overtakesPerUrgency {
+		m.begin(compaction("default", 1.5))
+		m.begin(compaction("elision-only", 0))
+	}
+	behindManual := m.urgency()
+	if m.end(compaction("default", 0)); behindManual != sched.MaxUrgency || m.urgency() != overdue {
+		t.Errorf("the urgency is %d behind a manual compaction, and %d after it", behindManual, m.urgency())
+	}
 }

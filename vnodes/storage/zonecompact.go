@@ -19,6 +19,8 @@ const (
 	// compactionsPerSweep is the time after which a sweep leaves further groups to the next one, because purging on all
 	// nodes waits for it.
 	compactionsPerSweep = 30 * time.Second
+	// maxJoinedBytes is the size from which a group is not joined with the next, so that a sweep can stop between them.
+	maxJoinedBytes = 256 << 20
 )
 
 // zoneGroup is adjacent zones that are compacted together.
@@ -116,7 +118,7 @@ func (c *compactor) worthwhile(groups []zoneGroup) (joined []zoneGroup) {
 		if !c.hasMuchGarbage(g) {
 			continue
 		}
-		if len(joined) == 0 || !bytes.Equal(joined[len(joined)-1].upper, g.lower) {
+		if last := len(joined) - 1; last < 0 || !bytes.Equal(joined[last].upper, g.lower) || joined[last].bytes >= maxJoinedBytes {
 			joined = append(joined, zoneGroup{lower: g.lower})
 		}
 		joined[len(joined)-1].extend(g)
