@@ -22,6 +22,8 @@ const (
 	readsInTen, overwritesInTen = 5, 4
 	// scanRows is about how many rows one query of a full check returns.
 	scanRows = 2000
+	// lookedUpRows is about how many rows a full check also reads through each index.
+	lookedUpRows = 1000
 )
 
 // A filledTable has a fixed number of slots, each with one live row. A row is overwritten, and in the end deleted. Its
@@ -137,7 +139,7 @@ func (t *filledTable) operate(ctx context.Context, c *client, slot int, random *
 	now := rowState(t.slots[slot].acknowledged.Load())
 	switch choice := random.IntN(10); {
 	case choice < readsInTen:
-		return t.read(ctx, c, t.reads[random.IntN(len(t.reads))], slot)
+		return t.read(ctx, c, t.reads[random.IntN(len(t.reads))], slot, now)
 	case choice < readsInTen+overwritesInTen && now.revision() < lastRevision:
 		return t.write(ctx, c, slot, now+1, t.expand(t.writes[updated], slot, now+1))
 	}
@@ -161,8 +163,7 @@ func (t *filledTable) write(ctx context.Context, c *client, slot int, next rowSt
 }
 
 // read requires the slot's row, and that the row before it is still deleted.
-func (t *filledTable) read(ctx context.Context, c *client, template string, slot int) error {
-	now := rowState(t.slots[slot].acknowledged.Load())
+func (t *filledTable) read(ctx context.Context, c *client, template string, slot int, now rowState) error {
 	rows, _, err := c.run(ctx, t.sql, t.expand(template, slot, now))
 	if err != nil {
 		return err
@@ -259,6 +260,20 @@ func (t *filledTable) verify(ctx context.Context, c *client, want stateRange) er
 	for slot, least := range want.least {
 		if !seen[slot] && least.revision() > 0 && least.generation() == want.most[slot].generation() {
 			return fmt.Errorf("%w: row %d", errLost, t.id(slot, least))
+		}
+	}
+	return nil
+}
+
+// verifyLookups reads a sample of the rows whose state is certain, by their key and through the index.
+func (t *filledTable) verifyLookups(ctx context.Context, c *client, want stateRange) error {
+	for slot := 0; slot < len(t.slots); slot += 1 + len(t.slots)/lookedUpRows {
+		if state := want.least[slot]; state == want.most[slot] && state.revision() > 0 {
+			for _, template := range t.reads {
+				if err := t.read(ctx, c, template, slot, state); err != nil {
+					return err
+				}
+			}
 		}
 	}
 	return nil

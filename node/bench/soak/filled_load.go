@@ -3,6 +3,7 @@ package soak
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -154,7 +155,7 @@ func (r *run) verifyFilled(ctx context.Context, n *localcluster.Node, backedUp [
 		if backedUp != nil {
 			want = backedUp[i]
 		}
-		if err := t.verify(ctx, c, want); err != nil {
+		if err := errors.Join(t.verify(ctx, c, want), t.verifyLookups(ctx, c, want)); err != nil {
 			return fmt.Errorf("workload %s: %w", t.name, err)
 		}
 	}

@@ -21,12 +21,14 @@ func TestFilledTablesCatchLostWritesAndReturnedDeletes(t *testing.T) {
 	want(t, "create", createAll(ctx, c, nil), nil)
 	// The largest table is read in two slices, and another has many partitions.
 	for _, table := range newFilledTables(1, 2*scanRows*filledValue, time.Hour) {
-		const slot = 1
+		const slot = 0 // the sample of lookups has it
 		write := func(statement stage, s rowState) { exec(table.sql, table.expand(table.writes[statement], slot, s)) }
 		verify := func(what string, err error) {
-			want(t, table.name+": "+what, table.verify(ctx, c, stateRange{table.acknowledged(), table.sent()}), err)
+			states := stateRange{table.acknowledged(), table.sent()}
+			want(t, table.name+": "+what, table.verify(ctx, c, states), err)
+			want(t, "lookups: "+what, table.verifyLookups(ctx, c, states), err)
 			for _, read := range table.reads {
-				want(t, read+": "+what, table.read(ctx, c, read, slot), err)
+				want(t, read+": "+what, table.read(ctx, c, read, slot, states.least[slot]), err)
 			}
 		}
 		for _, template := range table.schema {
