@@ -70,6 +70,10 @@ func TestUpgradeOfOneNode(t *testing.T) {
 func TestUpgradeOfOneNodeWithAForeignSeed(t *testing.T) {
 	t.Setenv("NODEDB_HOLD_UPGRADE", "true")
 	needLife(t, "held")
+	const firstWithJoinLists = 18
+	if release, protocol := releasedVersion(t); protocol >= firstWithJoinLists {
+		t.Skipf("%s follows a single node's join list too", release)
+	}
 	u, other := startUpgrade(t, 1), e2e.NewCluster(t, 1, nil)
 	e2e.Start(t, other, other.Nodes...)
 	n := u.Nodes[0]
