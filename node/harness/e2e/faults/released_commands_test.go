@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,9 +44,8 @@ func TestReleasedCommands(t *testing.T) {
 			t.Parallel()
 			released, current := newWorkplace(t, *upgradeFrom), newWorkplace(t, e2e.Binary())
 			programs, differences := generate(t), map[string]string{}
-			var failing, names []string
+			var failing []string
 			for _, p := range programs {
-				names = append(names, regexp.QuoteMeta(p.name))
 				i := slices.IndexFunc(p.forms, released.run)
 				if i < 0 {
 					failing = append(failing, p.name)
@@ -62,11 +60,7 @@ func TestReleasedCommands(t *testing.T) {
 			if 2*len(failing) >= len(programs) {
 				t.Errorf("most programs fail on the last release; the last of them with%s", released.complaint)
 			}
-			played := "^" + family + ":"
-			if !*upgradeFull { // the corrections also have the programs of a full run
-				played += "(" + strings.Join(names, "|") + ") "
-			}
-			wantCorrections(t, "commands/fresh", played, differences)
+			wantCorrections(t, "commands/fresh", "^"+family+":", differences)
 		})
 	}
 }

@@ -105,7 +105,11 @@ func TestCorrectionsMatchDifferences(t *testing.T) {
 func wantCorrections(t *testing.T, group, played string, differences map[string]string) {
 	number, _ := releasedVersion(t)
 	file := "testdata/corrections-" + number + ".txt"
-	if complaints := judgeDifferences(readText(t, file), group, played, differences); len(complaints) > 0 {
+	corrections := readText(t, file)
+	if _, err := os.Stat(file + ".full"); err == nil && *upgradeFull { // these are of programs that a short run leaves out
+		corrections += readText(t, file+".full")
+	}
+	if complaints := judgeDifferences(corrections, group, played, differences); len(complaints) > 0 {
 		t.Errorf("Keep the last release's answers, or say in %s why they were wrong:\n%s", file, strings.Join(complaints, "\n"))
 	}
 }
