@@ -3,7 +3,6 @@ package soak
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -155,7 +154,11 @@ func (r *run) verifyFilled(ctx context.Context, n *localcluster.Node, backedUp [
 		if backedUp != nil {
 			want = backedUp[i]
 		}
-		if err := errors.Join(t.verify(ctx, c, want), t.verifyLookups(ctx, c, want)); err != nil {
+		err := t.verify(ctx, c, want)
+		if err == nil {
+			err = t.verifyLookups(ctx, c, want)
+		}
+		if err != nil {
 			return fmt.Errorf("workload %s: %w", t.name, err)
 		}
 	}
