@@ -16,12 +16,17 @@ import (
 // Agree compares ranges of a table that this node owns with others. Each comparison begins after the call and reads the
 // whole range. It returns the ranges in which all that any owner held then is on all, and why there are others.
 // Owners that are listed as absent don't count.
+//
+// A session of the schedule serves as well, if it began after the call and read the range. Ranges that are written to
+// therefore agree within Options.Target, however small the caller's share of a busy node is.
 func (r *Repairer) Agree(
 	ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID,
 ) (agreed []vnodes.Range, err error) {
 	r.refresh()
 	tasks := make([]*task, len(spans))
 	r.mu.Lock()
+	r.mu.agreeCalls++
+	call := r.mu.agreeCalls
 	for i, span := range spans {
 		if tasks[i] = r.mu.tasks[taskKey{table, span.Lower()}]; tasks[i] == nil || tasks[i].rng != span {
 			err = errMoved
@@ -45,7 +50,7 @@ func (r *Repairer) Agree(
 		return agreed, err
 	}
 	err = stream.Each(ctx, r.Parallel, len(rest), func(ctx context.Context, i int) error {
-		failure := r.agreeOn(ctx, rest[i])
+		failure := r.agreeOn(ctx, rest[i], call)
 		ended(rest[i], failure)
 		return excuse(failure, absent)
 	})
@@ -69,10 +74,19 @@ func excuse(err error, absent []vnodes.HostID) error {
 	return err
 }
 
-// agreeOn is Agree for one range, by a session.
-func (r *Repairer) agreeOn(ctx context.Context, t *task) error {
+// agreeOn is a call of Agree for one range, by a session.
+func (r *Repairer) agreeOn(ctx context.Context, t *task, call uint64) error {
 	if err := r.await(ctx, t); err != nil {
 		return err
+	}
+	r.mu.Lock()
+	served := t.servedCall >= call
+	if served {
+		r.release([]*task{t})
+	}
+	r.mu.Unlock()
+	if served {
+		return nil
 	}
 	var trusted stream.Stamps
 	_, err := r.drive(ctx, t, nil, trusted)

@@ -119,6 +119,8 @@ type Repairer struct {
 		urgent   bool      // the last turn was an urgent range's
 		suspects map[vnodes.HostID]time.Time
 		unhinted map[vnodes.HostID]time.Time // when a node last said that it gets no hints
+
+		agreeCalls uint64 // numbers the calls of Agree
 	}
 }
 

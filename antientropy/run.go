@@ -86,6 +86,9 @@ func (r *Repairer) stamp(table row.StorageID, span vnodes.Range) (stream.Stamp, 
 // agreement is kept. Where the owners' stamps are those in trusted, nothing is read: that is for the schedule alone, not for a purge or a person.
 func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Difference), trusted stream.Stamps) (*stream.Outcome, error) {
 	begun := r.Now()
+	r.mu.Lock()
+	lastCall := r.mu.agreeCalls
+	r.mu.Unlock()
 	peers, down := r.peersOf(t)
 	out, equal, err := r.session(ctx, t, begun, peers, report, trusted)
 	if err == nil {
@@ -95,6 +98,9 @@ func (r *Repairer) drive(ctx context.Context, t *task, report func(stream.Differ
 	r.mu.Lock()
 	if t.busy, t.unsettled, t.equal = false, false, nil; agreed {
 		t.equal = equal
+	}
+	if agreed && !out.Unread {
+		t.servedCall = lastCall
 	}
 	gone := ctx.Err() != nil || over(err)
 	if report == nil || agreed {

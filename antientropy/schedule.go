@@ -39,6 +39,8 @@ type task struct {
 	unsettled bool            // by a survey: it waits for its session
 	mine      bool            // this node drives it, as of the agenda's view of who is up
 	at        [2]int          // where it lies in the agenda's queues, from 1; 0: not there
+
+	servedCall uint64 // the last call of Agree that came before a session which read the range and succeeded
 }
 
 // suspect makes a task urgent from a moment on. A suspicion that comes while another waits doesn't put it off, or an owner that loses hints all the time
