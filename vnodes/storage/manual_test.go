@@ -63,24 +63,48 @@ func TestAManualCompactionEndsOnABusyNode(t *testing.T) {
 	})
 }
 
+// slowDeadEnds is a table that takes longer to compact at either end than a sweep allows.
+type slowDeadEnds struct{ *zonedTable }
+
+const rowsOfADeadEnd = 500
+
+func newSlowDeadEnds(t *testing.T, fs disk.FS) slowDeadEnds {
+	node := &busyNode{FS: fs, perFile: 2 * (1 + sched.MaxUrgency) * compactionsPerSweep} // slow at any urgency
+	z := newZonedTable(t, node)
+	for _, first := range []int{0, zonedRows - rowsOfADeadEnd} {
+		for n := range rowsOfADeadEnd {
+			apply(t, z.Engine, rowTombstone(first+n))
+		}
+		check(t, z.db.Flush()) // one file for both ends would be compacted at once
+	}
+	node.engine.Store(z.Engine)
+	return slowDeadEnds{z}
+}
+
+// freedAfterSweep sweeps the table, and returns how many of its ends are freed.
+func (s slowDeadEnds) freedAfterSweep() int {
+	s.sweep(noHorizon, zonedBytes)
+	return int(math.Round(float64(zonedBytes-must(s.Size(testTable, everything))) / (rowsOfADeadEnd * zonedRowBytes)))
+}
+
 func TestASweepLeavesSlowCompactionsToTheNextOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const dead = 500 // rows at each end of the table
-		node := &busyNode{FS: disk.Crashable(), perFile: 2 * compactionsPerSweep}
-		z := newZonedTable(t, node)
-		for _, first := range []int{0, zonedRows - dead} {
-			for n := range dead {
-				apply(t, z.Engine, rowTombstone(first+n))
-			}
-			check(t, z.db.Flush()) // one file for both ends would be compacted at once
-		}
-		node.engine.Store(z.Engine)
+		table := newSlowDeadEnds(t, disk.Crashable())
 		for sweeps := 1; sweeps <= 2; sweeps++ {
-			z.sweep(noHorizon, zonedBytes)
-			freed := float64(zonedBytes-must(z.Size(testTable, everything))) / (dead * zonedRowBytes)
-			if math.Round(freed) != float64(sweeps) {
-				t.Errorf("%d sweeps have freed %.1f ends of the table", sweeps, freed)
+			if freed := table.freedAfterSweep(); freed != sweeps {
+				t.Errorf("%d sweeps have freed %d ends of the table", sweeps, freed)
 			}
+		}
+	})
+}
+
+func TestASweepOnAFullDiskFinishesSlowCompactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &tightDisk{FS: disk.Crashable(), free: 1 << 30}
+		table := newSlowDeadEnds(t, fs)
+		fs.set(60<<20, false)
+		if freed := table.freedAfterSweep(); freed != 2 {
+			t.Errorf("the sweep has freed %d ends of the table, want both", freed)
 		}
 	})
 }
