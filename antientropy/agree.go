@@ -17,8 +17,7 @@ import (
 // whole range. It returns the ranges in which all that any owner held then is on all, and why there are others.
 // Owners that are listed as absent don't count.
 //
-// A session of the schedule serves as well, if it began after the call and read the range. Ranges that are written to
-// therefore agree within Options.Target, however small the caller's share of a busy node is.
+// It skips a range that another session, such as the schedule's, has read and made equal since the call.
 func (r *Repairer) Agree(
 	ctx context.Context, table row.StorageID, spans []vnodes.Range, absent ...vnodes.HostID,
 ) (agreed []vnodes.Range, err error) {
@@ -80,7 +79,7 @@ func (r *Repairer) agreeOn(ctx context.Context, t *task, call uint64) error {
 		return err
 	}
 	r.mu.Lock()
-	served := t.servedCall >= call
+	served := t.servedCall >= call && r.mu.tasks[t.key] == t
 	if served {
 		r.release([]*task{t})
 	}

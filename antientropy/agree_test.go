@@ -14,6 +14,7 @@ type heldRange struct {
 	*cluster
 	driver *Repairer
 	task   *task
+	key    int // of a row in the range
 }
 
 func holdRange(t *testing.T, c *cluster) heldRange {
@@ -29,7 +30,7 @@ func holdRange(t *testing.T, c *cluster) heldRange {
 		}
 		r.mu.Unlock()
 		if found != nil && r.claim(found) {
-			return heldRange{c, r, found}
+			return heldRange{c, r, found, n}
 		}
 	}
 	t.Fatal("node 0 drives no row")
@@ -92,6 +93,14 @@ func TestAnAgreementUsesNoOtherSession(t *testing.T) {
 			h.driver.claim(h.task)
 			ownSessions := h.agree(t)
 			h.session(t.Context(), h.driver.trusted(h.task))
+			return ownSessions
+		},
+		"it only reported a difference": func(t *testing.T, h heldRange) func() uint64 {
+			h.nodes[2].write(insert(h.key, 2, 10, "only here"))
+			ownSessions := h.agree(t)
+			if _, err := h.driver.drive(t.Context(), h.task, func(stream.Difference) {}, nil); err != nil {
+				t.Error(err)
+			}
 			return ownSessions
 		},
 		"it missed a replica": func(t *testing.T, h heldRange) func() uint64 {

@@ -98,7 +98,6 @@ func (p *pair) fetchAll(ctx context.Context, ivs []merkle.Interval) error {
 	if len(ivs) == 0 || p.s.Offer != nil {
 		return nil
 	}
-	p.gain(ivs...)
 	return p.remote.fetch(ctx, ivs, nil, false, func(mutations [][]byte) error {
 		p.counted(mutations, nil)
 		return p.s.apply(ctx, mutations)
@@ -332,16 +331,11 @@ func merged(merge func([]byte, ...[]byte) ([]byte, error), a, b []byte) []byte {
 	return whole
 }
 
-// had reports whether this node had an item when the interval was held against the peer's.
-func (d *diff) had(hash uint64) bool { return d.theirs[hash] || slices.Contains(d.extra, hash) }
-
-// push sends the peer the items of an interval that it did not list, and notes whether this node has gained some: not where it was sent older ones.
+// push sends the peer the items of an interval that it did not list.
 func (p *pair) push(ctx context.Context, iv *merkle.Interval, d *diff, heads bool, out *builder, places *distinct) error {
 	var failed error
-	gained := false
 	p.scan.heads = heads
 	_, err := p.scan.scan(ctx, iv, func(it *item) bool {
-		gained = gained || len(d.missing) > 0 && !d.had(it.hash)
 		if _, there := d.theirs[it.hash]; there {
 			return true
 		}
@@ -356,9 +350,6 @@ func (p *pair) push(ctx context.Context, iv *merkle.Interval, d *diff, heads boo
 		return true
 	})
 	p.scan.heads = false
-	if gained {
-		p.gain(*iv)
-	}
 	if err != nil {
 		return &ownError{err}
 	}
@@ -374,23 +365,6 @@ func (p *pair) send(ctx context.Context, mutations [][]byte) error {
 		return &ownError{err}
 	}
 	return p.remote.push(ctx, mutations)
-}
-
-// gain notes where this node gained something.
-func (p *pair) gain(ivs ...merkle.Interval) {
-	p.gained = append(p.gained, ivs...)
-	slices.SortFunc(p.gained, func(a, b merkle.Interval) int { return a.Lower.Compare(&b.Lower) })
-	joined := p.gained[:1]
-	for _, iv := range p.gained[1:] {
-		last := &joined[len(joined)-1]
-		switch {
-		case iv.Lower.Compare(&last.Upper) >= 0 && len(joined) < maxGained:
-			joined = append(joined, iv)
-		case iv.Upper.Compare(&last.Upper) > 0:
-			last.Upper = iv.Upper
-		}
-	}
-	p.gained = joined
 }
 
 // counted counts what was fetched; remote.fetch has checked it.

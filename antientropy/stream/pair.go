@@ -26,8 +26,6 @@ var (
 	// densePoints: a piece of a series table is not cut further if one side lacks at least one of so many points. Every
 	// smaller piece would decode a whole chunk again, which costs more than listing that many hashes.
 	densePoints = sizes.Vary[uint64]("stream.densePoints", 256, 2)
-	// maxGained bounds the intervals in which this node gained something; more are joined to one.
-	maxGained = sizes.Vary("stream.maxGained", 8192, 1)
 )
 
 // pair is this node and one peer.
@@ -38,10 +36,10 @@ type pair struct {
 	scan   scanner
 	root   []merkle.Sum // the peer's sums of the first cut; nil: not asked for, or outdated
 	failed error        // why the peer gave none
+	given  []merkle.Sum // this node's sums of that cut when the peer was compared; the peer now has those rows too
 	leaves []leaf
-	found  uint64            // leaves so far
-	latest time.Time         // when the newest of leaves was found to differ
-	gained []merkle.Interval // where something was fetched
+	found  uint64    // leaves so far
+	latest time.Time // when the newest of leaves was found to differ
 
 	partitions      distinct // that differed
 	rows            uint64   // and rows
@@ -87,28 +85,32 @@ func (p *pair) compare(ctx context.Context, own []merkle.Sum, later []*pair) err
 	if p.s.Report == nil {
 		p.relayTo(later, own)
 	}
+	p.given = own
 	iv := merkle.OfRange(p.s.Range, len(own))
 	return p.descend(ctx, differing(nil, &iv, own, p.root, false))
 }
 
-// again compares intervals in which this node gained something.
-func (p *pair) again(ctx context.Context, gained []merkle.Interval) error {
-	ctx, _, end := sched.Join(ctx)
-	defer end()
-	own := make([]merkle.Sum, len(gained))
-	for i := range gained {
-		_, err := p.scan.sum(ctx, &gained[i], anyChunk, func(it *item) { add(&own[i], it) })
-		if err != nil {
-			return &ownError{err}
+// again compares those pieces of the first cut in which this node may have got something from the later pairs that the
+// peer lacks. own are this node's sums after all pairs.
+func (p *pair) again(ctx context.Context, own []merkle.Sum, later []*pair) error {
+	whole := merkle.OfRange(p.s.Range, len(own))
+	var ivs []merkle.Interval
+	var sums []merkle.Sum
+	for i := range own {
+		hadOther := func(q *pair) bool {
+			return q.failed == nil && !q.root[i].Equal(p.root[i]) && !q.root[i].Equal(p.given[i])
+		}
+		if !own[i].Equal(p.given[i]) && slices.ContainsFunc(later, hadOther) {
+			ivs, sums = append(ivs, whole.Piece(i)), append(sums, own[i])
 		}
 	}
-	theirs, err := p.remote.sums(ctx, gained)
+	theirs, err := p.remote.sums(ctx, ivs)
 	if err != nil {
 		return err
 	}
 	var frontier []piece
-	for i := range gained {
-		frontier = differing(frontier, &gained[i], own[i:i+1], theirs[i:i+1], false)
+	for i := range ivs {
+		frontier = differing(frontier, &ivs[i], sums[i:i+1], theirs[i:i+1], false)
 	}
 	return p.descend(ctx, frontier)
 }

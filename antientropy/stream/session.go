@@ -28,14 +28,14 @@ var sliceBytes = sizes.Vary[uint64]("stream.sliceBytes", 32<<20, 1<<10)
 //	settle   pieces of a few items wait a moment, since a write on its way makes replicas differ too
 //	exchange hashes of their items are compared; what this node lacks is fetched and written here, then what the peer lacks is pushed (exchange.go)
 //
-// All peers are asked for their root at once. Then they are compared one after the other, in the order given, and
-// what was fetched from a later one is compared again with the earlier ones. So at the end all that any of
+// All peers are asked for their root at once. Then they are compared one after the other, in the order given. Where a
+// later one may have had more than an earlier one, the earlier one is compared again. So at the end all that any of
 // them held when the session began is durable on all that answered.
 //
 // Invariants:
 //  1. A session only ever adds: it writes merged rows with their own timestamps through the replica's ordinary write path, owners only.
 //  2. The header of a large partition is moved before its rows, which it may delete. That of a small one goes with them, in one mutation.
-//  3. Memory is bounded: MaxRoot sums of a range, maxLeaves intervals, and what one message brings.
+//  3. Memory is bounded: MaxRoot sums of a range, twice for each peer, maxLeaves intervals, and what one message brings.
 type Session struct {
 	Table row.StorageID
 	Range vnodes.Range // does not wrap
@@ -144,43 +144,56 @@ func (s *Session) compare(ctx context.Context, peers []Peer, out *Outcome) error
 		scan := scanner{store: s.Store, table: s.Table, now: s.Now, pace: s.Pace, left: -1}
 		pairs = append(pairs, &pair{s: s, peer: peer, remote: remote{s: s, peer: peer.Addr}, scan: scan})
 	}
-	var root []merkle.Sum
-	earlierItems := out.Items
+	own, items, err := s.root(ctx, &local)
+	if err != nil {
+		return err
+	}
+	out.Items += items
+	passOn := len(pairs) > 1 && s.Offer == nil
 	for i, p := range pairs {
-		if root == nil {
-			sums, items, err := s.root(ctx, &local)
-			if err != nil {
-				return err
-			}
-			root, out.Items = sums, earlierItems+items
-		}
 		if p.root == nil && p.failed == nil {
-			askRoots(ctx, pairs[i:], len(root))
+			askRoots(ctx, pairs[i:], len(own))
 		}
-		if err := p.compare(ctx, root, pairs[i+1:]); err != nil {
-			if err := s.blame(ctx, out, p.peer, err); err != nil {
+		if err := s.blame(ctx, out, p.peer, p.compare(ctx, own, pairs[i+1:])); err != nil {
+			return err
+		}
+		if passOn && p.failed == nil {
+			if own, err = s.reread(ctx, &local, own, p.root); err != nil {
 				return err
-			}
-		}
-		if len(p.gained) == 0 {
-			continue
-		}
-		root = nil // it has changed
-		for _, later := range pairs[i+1:] {
-			later.root = nil
-		}
-		for _, earlier := range pairs[:i] {
-			if out.Failed[earlier.peer.ID] != nil {
-				continue
-			}
-			if err := earlier.again(ctx, p.gained); err != nil {
-				if err := s.blame(ctx, out, earlier.peer, err); err != nil {
-					return err
-				}
 			}
 		}
 	}
+	for i, p := range pairs {
+		reported := s.Report != nil && p.found > 0 // its differences would be reported twice
+		if out.Failed[p.peer.ID] != nil || reported {
+			continue
+		}
+		if err := s.blame(ctx, out, p.peer, p.again(ctx, own, pairs[i+1:])); err != nil {
+			return err
+		}
+	}
 	return awaitOwnReads(ctx, &local, pairs)
+}
+
+// reread returns this node's sums of the first cut, read anew where a peer's differed. It doesn't suffice to know what
+// the session has fetched: a read repair or a hint may have brought the peer's rows first.
+func (s *Session) reread(ctx context.Context, local *scanner, own, theirs []merkle.Sum) ([]merkle.Sum, error) {
+	if slices.EqualFunc(own, theirs, merkle.Sum.Equal) {
+		return own, nil
+	}
+	ctx, _, end := sched.Join(ctx)
+	defer end()
+	whole, fresh := merkle.OfRange(s.Range, len(own)), slices.Clone(own)
+	for i := range own {
+		if own[i].Equal(theirs[i]) {
+			continue
+		}
+		fresh[i] = merkle.Sum{}
+		if _, err := local.sum(ctx, new(whole.Piece(i)), anyChunk, func(it *item) { add(&fresh[i], it) }); err != nil {
+			return nil, &ownError{err}
+		}
+	}
+	return fresh, nil
 }
 
 // awaitOwnReads returns once all that a session has read on this node is durable.
@@ -214,6 +227,9 @@ func (e *ownError) Unwrap() error { return e.err }
 
 // blame notes a peer's failure, or gives it back where it is not the peer's.
 func (s *Session) blame(ctx context.Context, out *Outcome, peer Peer, err error) error {
+	if err == nil {
+		return nil
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

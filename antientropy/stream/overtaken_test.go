@@ -1,0 +1,68 @@
+package stream
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/gossip/rpc/simnet"
+	"github.com/nodedb/nodedb/vnodes/row"
+)
+
+// overtaking is a session during which the driver gets a peer's row in another way, as by a read repair.
+type overtaking struct {
+	replicas, holder int
+	partitions, rows int
+	others           bool // the replicas also differ in other rows
+	verify           bool
+	after            time.Duration
+}
+
+const overtakingValue = "held by one peer"
+
+func (o overtaking) run(t *testing.T, k *kit) {
+	var common []row.Mutation
+	for n := range o.rows {
+		common = append(common, insert(n%o.partitions, n, 10, "on all"))
+	}
+	for i, r := range k.nodes {
+		if r.write(common...); o.others {
+			r.write(insert(0, o.rows+i, 10, "only here"))
+		}
+	}
+	held := insert(0, 0, 20, overtakingValue)
+	k.nodes[o.holder].write(held)
+	k.net.SetFaults(simnet.Faults{MinDelay: 100 * time.Millisecond, MaxDelay: 100 * time.Millisecond})
+	readRepair := time.AfterFunc(o.after, func() { k.nodes[0].write(held) })
+	defer readRepair.Stop()
+
+	s, peers := k.session()
+	if o.verify {
+		s.Report = func(Difference) {}
+	}
+	out, err := s.Run(context.Background(), peers)
+	if err != nil || !out.Agreed() {
+		t.Fatal(err, out)
+	}
+	if o.verify && out.Differed > 0 {
+		return // it claims no agreement
+	}
+	for i, r := range k.nodes {
+		if !strings.Contains(r.content(), overtakingValue) {
+			t.Errorf("%+v: replica %d lacks the row", o, i)
+		}
+	}
+}
+
+func TestARowThatOvertakesASessionReachesAllReplicas(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for n := range 48 {
+		o := overtaking{replicas: 3 + n%2, rows: 600, partitions: []int{1, 30, 600}[n%3], others: n%4 < 2, verify: n%8 == 7}
+		o.holder = 1 + random.IntN(o.replicas-1)
+		o.after = time.Duration(1+random.Int64N(int64(200*time.Millisecond))) << random.IntN(6)
+		t.Run(fmt.Sprint(n), func(t *testing.T) { bubble(t, o.replicas, o.run) })
+	}
+}
