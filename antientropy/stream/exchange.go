@@ -56,7 +56,10 @@ func (p *pair) settle(ctx context.Context) error {
 	if p.s.Report != nil {
 		return p.verify(ctx, small)
 	}
-	return p.exchange(ctx, small, false)
+	if err := p.exchange(ctx, small, false); err != nil {
+		return err
+	}
+	return p.exchangeHeadsAgain(ctx, leaves)
 }
 
 // listAndMove is windows for intervals whose hashes can be listed together.

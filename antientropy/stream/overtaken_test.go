@@ -66,3 +66,28 @@ func TestARowThatOvertakesASessionReachesAllReplicas(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) { bubble(t, o.replicas, o.run) })
 	}
 }
+
+// A partition's tombstone that arrives during a session hides the newer row that the session is looking for.
+func TestADeletionThatHidesADifferenceIsPassedOn(t *testing.T) {
+	const deleted = "replaced on one replica"
+	for n := range 20 {
+		holder, after := n%2, time.Duration(50+n/2*100)*time.Millisecond
+		bubble(t, 2, func(t *testing.T, k *kit) {
+			rows := []row.Mutation{insert(0, 300, 10, deleted)}
+			for c := range 300 {
+				rows = append(rows, insert(0, c, 40, "newer than the deletion"), insert(0, 301+c, 40, "newer too"))
+			}
+			for _, r := range k.nodes {
+				r.write(rows...)
+			}
+			k.nodes[holder].write(insert(0, 300, 20, "overwritten"))
+			k.net.SetFaults(simnet.Faults{MinDelay: 100 * time.Millisecond, MaxDelay: 100 * time.Millisecond})
+			deletion := time.AfterFunc(after, func() { k.nodes[holder].write(header(0, row.Header{Deletion: 30})) })
+			defer deletion.Stop()
+			k.repair()
+			if strings.Contains(k.nodes[1-holder].content(), deleted) {
+				t.Errorf("with a deletion on replica %d after %s, the other keeps the old value", holder, after)
+			}
+		})
+	}
+}

@@ -50,13 +50,14 @@ type pair struct {
 type piece struct {
 	iv          merkle.Interval
 	own, theirs merkle.Sum
-	heads       bool // the headers in it were exchanged
+	heads       *piece // the piece around it whose headers were exchanged; nil: none were
 }
 
 // leaf is a piece that is not cut any more.
 type leaf struct {
 	iv          merkle.Interval
 	own, theirs uint64 // items
+	heads       *piece
 }
 
 // large reports whether a leaf is moved window by window: one side has little or nothing there, the other much.
@@ -87,7 +88,7 @@ func (p *pair) compare(ctx context.Context, own []merkle.Sum, later []*pair) err
 	}
 	p.given = own
 	iv := merkle.OfRange(p.s.Range, len(own))
-	return p.descend(ctx, differing(nil, &iv, own, p.root, false))
+	return p.descend(ctx, differing(nil, &iv, own, p.root, nil))
 }
 
 // again compares those pieces of the first cut in which this node may have got something from the later pairs that the
@@ -110,13 +111,13 @@ func (p *pair) again(ctx context.Context, own []merkle.Sum, later []*pair) error
 	}
 	var frontier []piece
 	for i := range ivs {
-		frontier = differing(frontier, &ivs[i], sums[i:i+1], theirs[i:i+1], false)
+		frontier = differing(frontier, &ivs[i], sums[i:i+1], theirs[i:i+1], nil)
 	}
 	return p.descend(ctx, frontier)
 }
 
 // differing appends the pieces of an interval whose sums differ.
-func differing(to []piece, iv *merkle.Interval, own, theirs []merkle.Sum, heads bool) []piece {
+func differing(to []piece, iv *merkle.Interval, own, theirs []merkle.Sum, heads *piece) []piece {
 	for i := range own {
 		if !own[i].Equal(theirs[i]) {
 			to = append(to, piece{iv: iv.Piece(i), own: own[i], theirs: theirs[i], heads: heads})
@@ -161,13 +162,13 @@ func (p *pair) descend(ctx context.Context, frontier []piece) error {
 func (p *pair) split(batch []piece) (inner []piece) {
 	for _, q := range batch {
 		most := max(q.own.Items, q.theirs.Items)
-		small := most <= merkle.LeafItems || most <= wholeItems && !q.heads && p.byPlace(&q)
+		small := most <= merkle.LeafItems || most <= wholeItems && q.heads == nil && p.byPlace(&q)
 		oneSided := q.own.Items == 0 || q.theirs.Items == 0
 		if !small && !oneSided {
 			inner = append(inner, q)
 			continue
 		}
-		p.leaf(q.iv, q.own, q.theirs)
+		p.leaf(q)
 	}
 	return inner
 }
@@ -178,8 +179,8 @@ func (p *pair) splitDense(batch []piece) (sparse []piece) {
 		return batch
 	}
 	for _, q := range batch {
-		if most := max(q.own.Items, q.theirs.Items); q.heads && (most-min(q.own.Items, q.theirs.Items))*densePoints >= most {
-			p.leaf(q.iv, q.own, q.theirs)
+		if most := max(q.own.Items, q.theirs.Items); q.heads != nil && (most-min(q.own.Items, q.theirs.Items))*densePoints >= most {
+			p.leaf(q)
 		} else {
 			sparse = append(sparse, q)
 		}
@@ -187,10 +188,10 @@ func (p *pair) splitDense(batch []piece) (sparse []piece) {
 	return sparse
 }
 
-func (p *pair) leaf(iv merkle.Interval, own, theirs merkle.Sum) {
+func (p *pair) leaf(q piece) {
 	p.latest = time.Now()
 	p.found++
-	p.leaves = append(p.leaves, leaf{iv, own.Items, theirs.Items})
+	p.leaves = append(p.leaves, leaf{q.iv, q.own.Items, q.theirs.Items, q.heads})
 }
 
 // refine cuts each piece, compares its parts, and gives those that differ.
@@ -222,7 +223,7 @@ func (p *pair) refine(ctx context.Context, batch []piece) ([]piece, error) {
 		if n > 1 {
 			finer = differing(finer, &ivs[i], own[i], theirs[:n], batch[i].heads)
 		} else if !own[i][0].Equal(theirs[0]) { // it can't be cut: its items are compared one by one, however many
-			p.leaf(ivs[i], own[i][0], theirs[0])
+			p.leaf(piece{ivs[i], own[i][0], theirs[0], batch[i].heads})
 		}
 		theirs = theirs[n:]
 	}
@@ -241,13 +242,35 @@ func (p *pair) exchangeHeads(ctx context.Context, batch []piece) error {
 	if p.s.Report != nil {
 		return nil
 	}
-	var ivs []merkle.Interval
+	var pieces []*piece
 	for i := range batch {
-		q := &batch[i]
-		if q.heads || !p.byPlace(q) {
-			continue
+		if q := &batch[i]; q.heads == nil && p.byPlace(q) {
+			q.heads = new(*q)
+			pieces = append(pieces, q.heads)
 		}
-		q.heads = true
+	}
+	return p.moveHeads(ctx, pieces)
+}
+
+// exchangeHeadsAgain makes the headers of settled leaves equal. A deletion that one side got after the first exchange
+// has hidden its rows from the comparison, so the other side needs the deletion instead.
+func (p *pair) exchangeHeadsAgain(ctx context.Context, leaves []leaf) error {
+	if p.s.Offer != nil {
+		return nil
+	}
+	var pieces []*piece
+	for _, l := range leaves {
+		if l.heads != nil {
+			pieces = append(pieces, l.heads)
+		}
+	}
+	return p.moveHeads(ctx, slices.Compact(pieces))
+}
+
+// moveHeads makes the headers of pieces equal, which are in order.
+func (p *pair) moveHeads(ctx context.Context, pieces []*piece) error {
+	var ivs []merkle.Interval
+	for _, q := range pieces {
 		if q.theirs.Items <= maxListed {
 			ivs = append(ivs, q.iv)
 		} else if err := p.windows(ctx, &q.iv, true); err != nil {

@@ -157,6 +157,7 @@ func (s *Session) compare(ctx context.Context, peers []Peer, out *Outcome) error
 		if err := s.blame(ctx, out, p.peer, p.compare(ctx, own, pairs[i+1:])); err != nil {
 			return err
 		}
+		passOn = passOn && (s.Report == nil || p.found == 0) // a verification has failed already
 		if passOn && p.failed == nil {
 			if own, err = s.reread(ctx, &local, own, p.root); err != nil {
 				return err
@@ -164,8 +165,7 @@ func (s *Session) compare(ctx context.Context, peers []Peer, out *Outcome) error
 		}
 	}
 	for i, p := range pairs {
-		reported := s.Report != nil && p.found > 0 // its differences would be reported twice
-		if out.Failed[p.peer.ID] != nil || reported {
+		if !passOn || out.Failed[p.peer.ID] != nil {
 			continue
 		}
 		if err := s.blame(ctx, out, p.peer, p.again(ctx, own, pairs[i+1:])); err != nil {
