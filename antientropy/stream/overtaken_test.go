@@ -21,7 +21,7 @@ type overtaking struct {
 	after            time.Duration
 }
 
-const overtakingValue = "held by one peer"
+const overtakingValue = "only on one peer"
 
 func (o overtaking) run(t *testing.T, k *kit) {
 	var common []row.Mutation
