@@ -59,7 +59,38 @@ func (p *pair) settle(ctx context.Context) error {
 	if err := p.exchange(ctx, small, false); err != nil {
 		return err
 	}
-	return p.exchangeHeadsAgain(ctx, leaves)
+	if p.s.Offer != nil {
+		return nil
+	}
+	if err := p.exchangeHeadsAgain(ctx, leaves); err != nil {
+		return err
+	}
+	return p.exchangeOvertaken(ctx, leaves)
+}
+
+// exchangeOvertaken repeats the exchange for the settled leaves of whole partitions whose headers differ by now. A deletion
+// that arrived between two pages of a scan has hidden rows, and was not seen itself. A side that held nothing needs neither.
+func (p *pair) exchangeOvertaken(ctx context.Context, leaves []leaf) error {
+	var whole, overtaken []merkle.Interval
+	for _, l := range leaves {
+		if l.heads == nil && l.own > 0 && l.theirs > 0 {
+			whole = append(whole, l.iv)
+		}
+	}
+	lists, err := p.remote.lists(ctx, whole, true)
+	if err != nil {
+		return err
+	}
+	for i := range whole {
+		d, err := p.diff(ctx, &whole[i], lists[i], true)
+		if err != nil {
+			return err
+		}
+		if len(d.missing)+len(d.extra) > 0 {
+			overtaken = append(overtaken, whole[i])
+		}
+	}
+	return p.exchange(ctx, overtaken, false)
 }
 
 // listAndMove is windows for intervals whose hashes can be listed together.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // overtaking is a session during which the driver gets a peer's row in another way, as by a read repair.
@@ -89,5 +90,58 @@ func TestADeletionThatHidesADifferenceIsPassedOn(t *testing.T) {
 				t.Errorf("with a deletion on replica %d after %s, the other keeps the old value", holder, after)
 			}
 		})
+	}
+}
+
+// interruptedStore calls interrupt before one of its reads.
+type interruptedStore struct {
+	Store
+	readsLeft int
+	interrupt func()
+}
+
+func (s *interruptedStore) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+	if s.readsLeft--; s.readsLeft == 0 {
+		s.interrupt()
+	}
+	return s.Store.Read(ctx, spec, buf)
+}
+
+// A few large rows take several pages, of which only the first yields the header. The deletion arrives before each read in turn.
+func TestADeletionBetweenTwoPagesIsPassedOn(t *testing.T) {
+	const deleted, added = "replaced on one replica", "written with the deletion"
+	replacement := insert(0, 3, 31, added)
+	replacement.Header = header(0, row.Header{Deletion: 30}).Header
+	for holder := range 2 {
+		for reads, interrupted := 1, true; interrupted; reads++ {
+			interrupted = false
+			bubble(t, 2, func(t *testing.T, k *kit) {
+				large := strings.Repeat("x", pageBytes)
+				for _, r := range k.nodes {
+					r.write(insert(0, 0, 40, large), insert(0, 1, 40, large), insert(0, 2, 10, deleted))
+				}
+				k.nodes[holder].write(insert(0, 2, 20, "overwritten"))
+				store := &interruptedStore{k.nodes[holder].engine, reads, func() {
+					k.nodes[holder].write(replacement)
+				}}
+				other := k.nodes[1-holder]
+				other.before = func(ms []row.Mutation) {
+					if len(ms[0].Header) > 0 && len(ms[0].Rows) == 0 && !strings.Contains(other.content(), added) {
+						t.Errorf("before read %d of replica %d: the deletion arrives without its row", reads, holder)
+					}
+				}
+				s, peers := k.session()
+				if k.nodes[holder].server.Store = store; holder == 0 {
+					s.Store = store
+				}
+				if out, err := s.Run(t.Context(), peers); err != nil || !out.Agreed() {
+					t.Fatal(err, out)
+				}
+				if strings.Contains(other.content(), deleted) {
+					t.Errorf("with a deletion on replica %d before read %d, the other keeps the old value", holder, reads)
+				}
+				interrupted = store.readsLeft <= 0
+			})
+		}
 	}
 }

@@ -252,12 +252,9 @@ func (p *pair) exchangeHeads(ctx context.Context, batch []piece) error {
 	return p.moveHeads(ctx, pieces)
 }
 
-// exchangeHeadsAgain makes the headers of settled leaves equal. A deletion that one side got after the first exchange
-// has hidden its rows from the comparison, so the other side needs the deletion instead.
+// exchangeHeadsAgain makes the headers of settled leaves in large partitions equal. A deletion that one side got after the
+// first exchange has hidden its rows from the comparison, so the other side needs the deletion instead.
 func (p *pair) exchangeHeadsAgain(ctx context.Context, leaves []leaf) error {
-	if p.s.Offer != nil {
-		return nil
-	}
 	var pieces []*piece
 	for _, l := range leaves {
 		if l.heads != nil {
