@@ -55,20 +55,29 @@ func (p *proposer) nextBallot() paxos.Ballot {
 // nextBallot is above every ballot that the participants' replicas have told of. It is a transaction's id, so no other
 // transaction may get it: ballots from the clock are even, and those ahead of it are odd.
 func (c *Coordinator) nextBallot(parts []*participant, lead *ballotLead) paxos.Ballot {
-	now, lowest := uint64(c.Clock.Tentative()), uint64(0)
-	for now%2 != 0 {
-		now = uint64(c.Clock.Tentative())
-	}
+	now, unique := c.evenTimestamp()
+	var lowest uint64
 	var tooOldAt time.Time
 	for _, p := range parts {
 		if lowest = max(lowest, p.highest.Time+1); p.tooOldAt.After(tooOldAt) {
 			tooOldAt = p.tooOldAt
 		}
 	}
-	if lowest = max(lowest, now+lead.next(tooOldAt)); lowest == now {
+	if lowest = max(lowest, now+lead.next(tooOldAt)); lowest == now && unique {
 		return paxos.Ballot{Time: now, Node: c.Self}
 	}
 	return paxos.Ballot{Time: c.pushed.take(lowest, now), Node: c.Self}
+}
+
+// evenTimestamp returns an even timestamp that no other caller gets. A clock that is not trusted only repeats its last
+// one. Then the result is the other nodes' time, and is not unique.
+func (c *Coordinator) evenTimestamp() (now uint64, unique bool) {
+	for c.Clock.Trusted() == nil {
+		if now = uint64(c.Clock.Tentative()); now%2 == 0 && c.Clock.Trusted() == nil {
+			return now, true
+		}
+	}
+	return uint64(c.Clock.Time()), false
 }
 
 // pushedBallots has the times of this node's transactions that may still be ahead of its clock. A replica's floor, or one
@@ -91,6 +100,8 @@ func (b *pushedBallots) take(lowest, now uint64) uint64 {
 	for b.taken[at] {
 		at += 2
 	}
-	b.taken[at] = true
+	if b.taken[at] = true; lowest <= b.passed {
+		b.passed = at // nothing below it is free
+	}
 	return at
 }

@@ -1,8 +1,13 @@
 package txn
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
+	"time"
+
+	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // A ballot is a transaction's id, however far ahead of the clock it and those before it are.
@@ -21,5 +26,32 @@ func TestPushedBallotsDiffer(t *testing.T) {
 	}
 	if pushed.take(clock+10_000_000, clock+9_000_000); len(pushed.taken) != 1 {
 		t.Errorf("%d times are kept after the clock has passed all but one", len(pushed.taken))
+	}
+}
+
+// A clock that is not trusted stands still, at an even or an odd timestamp.
+func TestBallotsOfADistrustedClockDiffer(t *testing.T) {
+	for before := range 4 {
+		hlc, err := clock.New(clock.Options{Wall: func() time.Time { return time.Unix(1000, 0) }, Mono: func() time.Duration { return 0 }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(hlc.Close)
+		c := &Coordinator{Options: &coordinator.Options{Clock: hlc}}
+		given := map[uint64]bool{c.nextBallot(nil, &ballotLead{}).Time: true}
+		for range before {
+			hlc.Now()
+		}
+		hlc.Distrust(errors.New("too far from the others"))
+		for range 100 {
+			at := c.nextBallot(nil, &ballotLead{}).Time
+			if given[at] {
+				t.Fatalf("the time %d is given twice", at)
+			}
+			given[at] = true
+		}
+		if kept := len(c.pushed.taken); kept > 1 {
+			t.Errorf("%d times are kept while the clock stands", kept)
+		}
 	}
 }
