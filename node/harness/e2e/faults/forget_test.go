@@ -24,8 +24,8 @@ func TestPastRoundsAreForgotten(t *testing.T) {
 	e2e.Start(t, c, c.Nodes...)
 	client := e2e.Dial(t, c.Nodes[0])
 	e2e.Exec(t, client, "CREATE KEYSPACE k"+e2e.SimpleRF3, "CREATE TABLE k.leases (name text PRIMARY KEY, owner int)")
-	for i := range partitions {
-		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO k.leases (name, owner) VALUES ('lease-%d', 1) IF NOT EXISTS", i))
+	for i := range partitions { // at ALL, so that the node that is killed next has every round
+		e2e.Ask(t, c.Nodes[0], consistency.All, fmt.Sprintf("INSERT INTO k.leases (name, owner) VALUES ('lease-%d', 1) IF NOT EXISTS", i))
 	}
 	e2e.Kill(t, c.Nodes[2])
 	if n := kept(t, c.Nodes[2]); n != partitions {
