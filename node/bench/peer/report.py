@@ -69,7 +69,7 @@ class Measurements:
     def requests(self) -> Json:
         # The small workloads come last, so that the fill is part of Cassandra's warm-up.
         workloads = "fill,read-large,insert,insert-single,read,read-single,read10"
-        version = re.findall(r"cassandra-all</artifactId>\s*<version>(.*?)<", (HERE / "pom.xml").read_text())[0]
+        version = re.findall(r"<cassandra\.version>(.*?)<", (HERE / "pom.xml").read_text())[0]
         return {"cassandra": version, "memory_gib": MEMORY_GIB,
                 "one_node": self._compare(1, workloads, self.sizes.one_node),
                 "three_nodes": self._compare(3, "insert,read", self.sizes.three_nodes)}
