@@ -212,15 +212,13 @@ func (p *player) goBack(s corpus, played []script) map[string]string {
 	return differences
 }
 
-// compareAnswers names each difference by its file, its step, and a digest of the new answer. A step of a borrowed script
-// on which the last release hangs has no answer to keep, and whether it hangs can depend on timing.
+// compareAnswers names each difference by its file, its step, and a digest of the new answer.
 func compareAnswers(scripts []script, released, current *player) map[string]string {
 	differences := map[string]string{}
 	for _, s := range scripts {
 		for i := range s.steps {
 			step := &s.steps[i]
-			want, got := released.answers[step], current.answers[step]
-			if hung := released.borrowed && want == "closed"; got != want && current.omitted[step] == "" && !hung {
+			if want, got := released.answers[step], current.answers[step]; got != want && current.omitted[step] == "" {
 				name := fmt.Sprintf("%s:%d %s", s.file, i+1, digestOf(got))
 				differences[name] = fmt.Sprintf("  %s> %.300q\n%s", step.conn, step.text, contrast(want, got))
 			}
