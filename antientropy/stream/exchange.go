@@ -406,5 +406,8 @@ func (p *pair) counted(mutations [][]byte, places *distinct) {
 	_ = eachPlace(mutations, func(token vnodes.Token, key, clustering []byte) {
 		p.fetched++
 		p.differed(token, key, clustering, places)
+		if clustering == nil {
+			p.gotHeader(token, key)
+		}
 	})
 }

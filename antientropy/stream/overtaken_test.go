@@ -145,3 +145,37 @@ func TestADeletionBetweenTwoPagesIsPassedOn(t *testing.T) {
 		}
 	}
 }
+
+// One replica has a row's new value, and one its old value. The third has only the rows before it, or nothing.
+func TestADeletionBetweenTwoPagesReachesAllReplicas(t *testing.T) {
+	const deleted = "replaced on one replica"
+	for _, roles := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		for _, holders := range [][]int{roles[:], roles[:2]} {
+			for reads, interrupted := 1, true; interrupted; reads++ {
+				interrupted = false
+				bubble(t, 3, func(t *testing.T, k *kit) {
+					fresh, stale, large := k.nodes[roles[0]], k.nodes[roles[1]], strings.Repeat("x", pageBytes)
+					for _, i := range holders {
+						k.nodes[i].write(insert(0, 0, 40, large), insert(0, 1, 40, large))
+					}
+					fresh.write(insert(0, 2, 20, "overwritten"))
+					stale.write(insert(0, 2, 10, deleted))
+					store := &interruptedStore{fresh.engine, reads, func() { fresh.write(header(0, row.Header{Deletion: 30})) }}
+					s, peers := k.session()
+					if fresh.server.Store = store; roles[0] == 0 {
+						s.Store = store
+					}
+					if out, err := s.Run(t.Context(), peers); err != nil || !out.Agreed() {
+						t.Fatal(err, out)
+					}
+					for i, r := range k.nodes {
+						if strings.Contains(r.content(), deleted) {
+							t.Errorf("roles %v, %d holders, deletion before read %d: replica %d keeps the old value", roles, len(holders), reads, i)
+						}
+					}
+					interrupted = store.readsLeft <= 0
+				})
+			}
+		}
+	}
+}

@@ -41,6 +41,8 @@ type pair struct {
 	found  uint64    // leaves so far
 	latest time.Time // when the newest of leaves was found to differ
 
+	gotHeader func(vnodes.Token, []byte) // is told of each partition whose header is fetched
+
 	partitions      distinct // that differed
 	rows            uint64   // and rows
 	fetched, pushed uint64
@@ -91,19 +93,21 @@ func (p *pair) compare(ctx context.Context, own []merkle.Sum, later []*pair) err
 	return p.descend(ctx, differing(nil, &iv, own, p.root, nil))
 }
 
-// again compares those pieces of the first cut in which this node may have got something from the later pairs that the
-// peer lacks. own are this node's sums after all pairs.
-func (p *pair) again(ctx context.Context, own []merkle.Sum, later []*pair) error {
+// mayLack reports whether this node may have got something from the later pairs that the peer lacks, in a piece of the
+// first cut. own is this node's sum of it after all pairs.
+func (p *pair) mayLack(piece int, own merkle.Sum, later []*pair) bool {
+	return !own.Equal(p.given[piece]) && slices.ContainsFunc(later, func(q *pair) bool {
+		return q.failed == nil && !q.root[piece].Equal(p.root[piece]) && !q.root[piece].Equal(p.given[piece])
+	})
+}
+
+// again compares some pieces of the first cut once more.
+func (p *pair) again(ctx context.Context, own []merkle.Sum, pieces []int) error {
 	whole := merkle.OfRange(p.s.Range, len(own))
 	var ivs []merkle.Interval
 	var sums []merkle.Sum
-	for i := range own {
-		hadOther := func(q *pair) bool {
-			return q.failed == nil && !q.root[i].Equal(p.root[i]) && !q.root[i].Equal(p.given[i])
-		}
-		if !own[i].Equal(p.given[i]) && slices.ContainsFunc(later, hadOther) {
-			ivs, sums = append(ivs, whole.Piece(i)), append(sums, own[i])
-		}
+	for _, i := range pieces {
+		ivs, sums = append(ivs, whole.Piece(i)), append(sums, own[i])
 	}
 	theirs, err := p.remote.sums(ctx, ivs)
 	if err != nil {

@@ -3,6 +3,7 @@ package stream
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -149,45 +150,84 @@ func (s *Session) compare(ctx context.Context, peers []Peer, out *Outcome) error
 		return err
 	}
 	out.Items += items
+	whole, lateHeaders := merkle.OfRange(s.Range, len(own)), map[int]bool{} // by piece, fetched after the first pair
 	passOn := len(pairs) > 1 && s.Offer == nil
 	for i, p := range pairs {
+		p.gotHeader = func(token vnodes.Token, key []byte) {
+			walker := whole.Walk(0)
+			lateHeaders[walker.Piece(token, key, nil)] = true
+		}
 		if p.root == nil && p.failed == nil {
 			askRoots(ctx, pairs[i:], len(own))
 		}
 		if err := s.blame(ctx, out, p.peer, p.compare(ctx, own, pairs[i+1:])); err != nil {
 			return err
 		}
+		if i == 0 {
+			clear(lateHeaders)
+		}
 		passOn = passOn && (s.Report == nil || p.found == 0) // a verification has failed already
 		if passOn && p.failed == nil {
-			if own, err = s.reread(ctx, &local, own, p.root); err != nil {
+			// It doesn't suffice to know what was fetched: a read repair or a hint may have brought the peer's rows first.
+			differed := piecesWhere(own, func(piece int) bool { return !own[piece].Equal(p.root[piece]) })
+			if own, err = s.reread(ctx, &local, own, differed); err != nil {
 				return err
 			}
 		}
 	}
-	for i, p := range pairs {
-		if !passOn || out.Failed[p.peer.ID] != nil {
-			continue
-		}
-		if err := s.blame(ctx, out, p.peer, p.again(ctx, own, pairs[i+1:])); err != nil {
+	if passOn {
+		if err := s.passOn(ctx, &local, pairs, own, lateHeaders, out); err != nil {
 			return err
 		}
 	}
 	return awaitOwnReads(ctx, &local, pairs)
 }
 
-// reread returns this node's sums of the first cut, read anew where a peer's differed. It doesn't suffice to know what
-// the session has fetched: a read repair or a hint may have brought the peer's rows first.
-func (s *Session) reread(ctx context.Context, local *scanner, own, theirs []merkle.Sum) ([]merkle.Sum, error) {
-	if slices.EqualFunc(own, theirs, merkle.Sum.Equal) {
+// passOn gives each peer what this node has got from the later ones. Then it compares all peers once more in the pieces
+// of lateHeaders, to which it may add itself. A deletion among them may have hidden a row from its holder's first sums,
+// so that no other peer has got either.
+func (s *Session) passOn(
+	ctx context.Context, local *scanner, pairs []*pair, own []merkle.Sum, lateHeaders map[int]bool, out *Outcome,
+) error {
+	compareAgain := func(p *pair, pieces []int) error {
+		if out.Failed[p.peer.ID] != nil {
+			return nil
+		}
+		return s.blame(ctx, out, p.peer, p.again(ctx, own, pieces))
+	}
+	for i, p := range pairs {
+		lacks := func(piece int) bool { return p.failed == nil && p.mayLack(piece, own[piece], pairs[i+1:]) }
+		if err := compareAgain(p, piecesWhere(own, lacks)); err != nil {
+			return err
+		}
+	}
+	pieces := slices.Sorted(maps.Keys(lateHeaders))
+	own, err := s.reread(ctx, local, own, pieces)
+	for i := 0; err == nil && i < len(pairs); i++ {
+		err = compareAgain(pairs[i], pieces)
+	}
+	return err
+}
+
+// piecesWhere returns the numbers of some pieces of a cut.
+func piecesWhere(sums []merkle.Sum, wanted func(piece int) bool) (pieces []int) {
+	for i := range sums {
+		if wanted(i) {
+			pieces = append(pieces, i)
+		}
+	}
+	return pieces
+}
+
+// reread returns this node's sums of the first cut, with some pieces read anew.
+func (s *Session) reread(ctx context.Context, local *scanner, own []merkle.Sum, pieces []int) ([]merkle.Sum, error) {
+	if len(pieces) == 0 {
 		return own, nil
 	}
 	ctx, _, end := sched.Join(ctx)
 	defer end()
 	whole, fresh := merkle.OfRange(s.Range, len(own)), slices.Clone(own)
-	for i := range own {
-		if own[i].Equal(theirs[i]) {
-			continue
-		}
+	for _, i := range pieces {
 		fresh[i] = merkle.Sum{}
 		if _, err := local.sum(ctx, new(whole.Piece(i)), anyChunk, func(it *item) { add(&fresh[i], it) }); err != nil {
 			return nil, &ownError{err}
