@@ -53,14 +53,18 @@ func (r *Repairer) catchUp(ctx context.Context, t *task) bool {
 
 // noteCaughtUp releases a task whose suspected replicas had nothing to add. If they were the last that its previous
 // session had left out, that session counts as a repair of all replicas, and noteCaughtUp returns the new record.
+//
+// It doesn't count if this node's range has changed since. A read repair or a hint may have brought it their rows, which
+// the other replicas still lack.
 func (r *Repairer) noteCaughtUp(t *task, peers []stream.Peer, begun time.Time) (agreed *Record) {
+	stamp, err := r.stamp(t.key.table, t.rng)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	waited := len(t.missed) > 0
 	t.missed = slices.DeleteFunc(t.missed, func(id vnodes.HostID) bool {
 		return slices.ContainsFunc(peers, func(p stream.Peer) bool { return p.ID == id })
 	})
-	if waited && len(t.missed) == 0 {
+	if waited && len(t.missed) == 0 && err == nil && stamp == t.missedAt {
 		t.record.Agreed, t.record.Problem = t.record.Compared, ""
 		r.mu.dirty[t.key], agreed = true, new(t.record)
 	}

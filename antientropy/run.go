@@ -133,7 +133,7 @@ func (r *Repairer) keep(t *task, out *stream.Outcome, begun time.Time, down, gon
 		t.plan(r, begun, down, err != nil)
 		t.record, t.missed = merged(t.record, out, begun, err), nil
 		if missed, ok := errors.AsType[*missedError](err); ok && len(out.Failed) == 0 {
-			t.missed = slices.Clone(missed.owners)
+			t.missed, t.missedAt = slices.Clone(missed.owners), out.Stamp
 		}
 		if t.cost.Scanned, t.cost.Took = out.Scanned, r.Now().Sub(begun); !out.Unread {
 			t.cost.Read = begun

@@ -34,6 +34,7 @@ type task struct {
 	rest      time.Time       // until when no suspicion makes it urgent
 	caughtUp  time.Time       // when its suspected replicas were last compared alone
 	missed    []vnodes.HostID // the replicas that its last session left out, until they have caught up
+	missedAt  stream.Stamp    // this node's, from before that session
 	failed    bool            // its next session has to include all replicas
 	busy      bool            // in a session or a survey
 	unsettled bool            // by a survey: it waits for its session

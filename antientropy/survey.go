@@ -96,6 +96,7 @@ func (r *Repairer) surveyAll(ctx context.Context, tasks []*task, settled func(*t
 // surveyed is a task in a survey.
 type surveyed struct {
 	*task
+	stamp stream.Stamp // this node's, from before the survey
 	own   stream.Summary
 	peers []stream.Peer
 	down  []*vnodes.Node
@@ -118,7 +119,7 @@ func (r *Repairer) surveyClaimed(ctx context.Context, tasks []*task, settled fun
 		if s.same < len(s.peers) {
 			continue
 		}
-		out := &stream.Outcome{Items: s.own.Items, Scanned: s.own.Bytes}
+		out := &stream.Outcome{Items: s.own.Items, Scanned: s.own.Bytes, Stamp: s.stamp}
 		var err error
 		if len(s.down) > 0 {
 			err = r.failure(out, s.down)
@@ -158,10 +159,10 @@ func (r *Repairer) newSurvey(tasks []*task, begun time.Time) (*stream.RangeSurve
 	}
 	all := make([]*surveyed, 0, len(tasks))
 	for _, t := range tasks {
-		if !r.Pending(t.key.table) {
+		if stamp, err := r.stamp(t.key.table, t.rng); err == nil && !r.Pending(t.key.table) { // a session reports the error
 			survey.Needs = max(survey.Needs, t.table.Epoch, view.Horizons.Of(t.key.table).Needs())
 			peers, down := r.peersOf(t)
-			all = append(all, &surveyed{task: t, peers: peers, down: down})
+			all = append(all, &surveyed{task: t, stamp: stamp, peers: peers, down: down})
 		}
 	}
 	return survey, all

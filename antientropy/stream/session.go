@@ -93,6 +93,7 @@ type Outcome struct {
 	Received uint64
 	Scanned  uint64 // bytes read here
 	Unread   bool   // no owner had changed since all were equal (RunUnlessSame)
+	Stamp    Stamp  // this node's, from before it read (RunUnlessSame)
 	// Failed has the peers that could not be compared to the end, and why.
 	Failed map[vnodes.HostID]error
 }

@@ -33,11 +33,12 @@ func (s *Session) RunUnlessSame(ctx context.Context, peers []Peer, own Stamper, 
 	if err != nil {
 		return asked, nil, err
 	}
+	asked.Stamp = now[vnodes.HostID{}]
 	if asked.Unread = len(now) == len(peers)+1 && maps.Equal(now, earlier); asked.Unread {
 		return asked, now, nil
 	}
 	out, err = s.Run(ctx, answered)
-	out.Sent, out.Received = out.Sent+asked.Sent, out.Received+asked.Received
+	out.Sent, out.Received, out.Stamp = out.Sent+asked.Sent, out.Received+asked.Received, asked.Stamp
 	maps.Copy(out.Failed, asked.Failed)
 	if err != nil || !out.Agreed() || out.Differed > 0 || len(now) <= len(peers) {
 		now = nil
