@@ -258,7 +258,8 @@ func (p *proposer) run() error {
 			} else if !p.rest(lost) {
 				return p.timeout(0, 0)
 			}
-		case p.proposed && errors.As(err, new(*coordinator.Unavailable)): // which would say that nothing was written
+		case p.proposed && (errors.As(err, new(*coordinator.Unavailable)) || errors.As(err, new(*coordinator.ClockSkew))):
+			// Either error would say that nothing was written.
 			return p.timeout(0, 0)
 		case err != nil:
 			return err
@@ -350,7 +351,9 @@ func (p *proposer) write(ballot paxos.Ballot, m *row.Mutation, page []byte, stam
 	if err := p.ahead.await(p.ctx, p.c, ballot); err != nil {
 		return false, err
 	}
-	p.c.Clock.Keep()
+	if err := p.c.keepClock(); err != nil {
+		return false, err
+	}
 	if err := p.c.core.Identify(view, m, int64(ballot.Time)); err != nil {
 		return true, err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
@@ -78,6 +79,16 @@ func (c *Coordinator) evenTimestamp() (now uint64, unique bool) {
 		}
 	}
 	return uint64(c.Clock.Time()), false
+}
+
+// keepClock binds the clock to the timestamps of a round that is about to write. The clock may have lost trust since the
+// request was admitted. Its rounds then carry no clock, so no replica would refuse a wrong timestamp.
+func (c *Coordinator) keepClock() error {
+	if err := c.Clock.Trusted(); err != nil {
+		return &coordinator.ClockSkew{Why: err}
+	}
+	c.Clock.Keep()
+	return nil
 }
 
 // pushedBallots has the times of this node's transactions that may still be ahead of its clock. A replica's floor, or one

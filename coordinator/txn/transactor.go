@@ -394,7 +394,9 @@ func (t *transactor) attempt() (*message.Vote, error) {
 	if err := t.lead.await(t.ctx, t.c, t.ballot); err != nil {
 		return nil, err
 	}
-	t.c.Clock.Keep()
+	if err := t.c.keepClock(); err != nil {
+		return nil, err
+	}
 	v, err := t.vote(writes, stamp)
 	if err != nil {
 		return nil, err
