@@ -241,7 +241,7 @@ func (a *Acceptor) WatchVotes(ctx context.Context, finish func(_ context.Context
 		if polling {
 			for _, v := range a.open.due() {
 				run.Go(func() (err error) {
-					defer func() { a.recovered(v.vote.ID, err) }()
+					defer func() { a.recovered(v.vote, err) }()
 					defer budget.Recover(&err, "recovering a transaction")
 					return finish(ctx, v.vote, v.weight)
 				})
@@ -296,7 +296,7 @@ func (o *openVotes) due() (list []openVote) {
 func (o *openVotes) take(due *message.Vote) *message.Vote {
 	var names []string
 	for name, v := range o.byName {
-		if v.vote.ID == due.ID {
+		if v.vote.SameRound(due) {
 			v.taken = true
 			o.byName[name], names = v, append(names, name)
 		}
@@ -348,16 +348,19 @@ func (o *openVotes) distance() time.Duration {
 	return (&latency.Links{Self: o.self, DC: self.DC, Network: o.network}).Farthest(ring, ring.Nodes())
 }
 
-func (a *Acceptor) recovered(id paxos.Ballot, err error) {
+func (a *Acceptor) recovered(vote *message.Vote, err error) {
 	o := &a.open
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	delete(o.recovering, id)
+	delete(o.recovering, vote.ID)
 	for name, v := range o.byName {
-		if v.vote.ID == id && err == nil && (v.taken || v.vote.Of == 0) {
+		if !v.vote.SameRound(vote) {
+			continue
+		}
+		if err == nil && (v.taken || v.vote.Of == 0) {
 			delete(o.byName, name)
-		} else if v.vote.ID == id {
-			v.due, v.taken = a.open.deadline(id, v.weight), false
+		} else {
+			v.due, v.taken = a.open.deadline(vote.ID, v.weight), false
 			o.byName[name] = v
 		}
 	}

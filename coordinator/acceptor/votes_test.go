@@ -52,6 +52,36 @@ func TestSlowTransactionsAreLeftAlone(t *testing.T) {
 	}
 }
 
+func TestRoundsThatShareAnIDAreRecoveredApart(t *testing.T) {
+	id := paxos.Ballot{Time: 1}
+	at := func(key string) message.Participant {
+		return message.Participant{Storage: testStorage, Key: []byte(key)}
+	}
+	for name, voteAt := range map[string]func(key string) *message.Vote{
+		"lone writes": func(key string) *message.Vote {
+			return &message.Vote{ID: id, Participants: []message.Participant{at(key)}, Lone: true}
+		},
+		"transactions with a primary": func(key string) *message.Vote {
+			return &message.Vote{ID: id, Participants: []message.Participant{at(key), at("primary of " + key)}, Of: 3}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := &Acceptor{}
+			a.open.init(vnodes.HostID{1}, nil)
+			a.open.watch("a", voteAt("a"), 1, 0, 0, true)
+			a.open.watch("b", voteAt("b"), 1, 0, 0, true)
+			time.Sleep(VoteAge + voteSpread)
+			for left := int64(2); left > 0; left-- {
+				due := a.open.due()
+				if a.OpenVotes() != left || len(due) != 1 || len(due[0].vote.Participants) != len(voteAt("a").Participants) {
+					t.Fatalf("%s: %d are open, want %d; due: %+v", name, a.OpenVotes(), left, due)
+				}
+				a.recovered(due[0].vote, nil)
+			}
+		})
+	}
+}
+
 func TestOpenWritesGetTimeToEnd(t *testing.T) {
 	const soon, late = VoteAge / 4, VoteAge + voteSpread
 	name := roundName(testStorage, 1, []byte("k"))

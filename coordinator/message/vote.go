@@ -1,6 +1,7 @@
 package message
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -42,6 +43,16 @@ const (
 
 // Primary returns the participant whose vote decides. REQUIRES: Of is not 0.
 func (v *Vote) Primary() Participant { return v.Participants[len(v.Participants)-1] }
+
+// SameRound reports whether two votes are of one transaction, or one lone write. The id is unique only on a partition:
+// lone writes can share it, and so can transactions from before and after a restart.
+func (v *Vote) SameRound(other *Vote) bool {
+	if v.ID != other.ID {
+		return false
+	}
+	a, b := v.Primary(), other.Primary()
+	return a.Storage == b.Storage && bytes.Equal(a.Key, b.Key)
+}
 
 // Append writes the vote's bytes.
 func (v *Vote) Append(dst []byte) []byte {
