@@ -12,16 +12,15 @@ const tentativeLife = 10 * time.Minute
 // withdrawn if the wall clock is corrected. So only a node that has written with a fast clock stays ahead. The timestamp is
 // above all earlier ones and below all later ones, but may equal one that Now gives at the same moment.
 func (c *HLC) Tentative() int64 {
-	if c.agreed.Load() || c.distrust.Load() != nil {
-		return c.Now()
-	}
-	for {
+	for !c.agreed.Load() && c.distrust.Load() == nil {
 		newest := c.tentative.Load()
 		next := max(newest+1, c.last.Load()+1, c.ownTime())
-		if c.tentative.CompareAndSwap(newest, next) {
+		// If a node has agreed meanwhile, another caller may have got the same timestamp from Now.
+		if c.tentative.CompareAndSwap(newest, next) && !c.agreed.Load() {
 			return next
 		}
 	}
+	return c.Now()
 }
 
 // Keep makes all tentative timestamps as binding as those of Now: the clock stays above them, also after a restart.

@@ -55,3 +55,24 @@ func TestNowAfterManyTentativeTimestamps(t *testing.T) {
 		t.Errorf("Now gave %+d from the last tentative timestamp", now-tentative)
 	}
 }
+
+// Another node agrees, and a second caller takes a timestamp, while the first caller reads the time.
+func TestTentativeTimestampsDifferAtTheFirstAgreement(t *testing.T) {
+	wall := newWall(noon)
+	var meanwhile atomic.Pointer[func()]
+	c := mustNew(t, Options{Wall: wall.now, Mono: func() time.Duration {
+		if f := meanwhile.Swap(nil); f != nil {
+			(*f)()
+		}
+		return wall.mono()
+	}})
+	defer c.Close()
+	var second int64
+	meanwhile.Store(new(func() {
+		c.Judge(1, []Reading{c.Read("peer", noon, noon, 0)})
+		second = c.Tentative()
+	}))
+	if first := c.Tentative(); first == second || second == 0 {
+		t.Errorf("the callers got %+d and %+d", first-noon, second-noon)
+	}
+}
