@@ -57,7 +57,9 @@ func TestASessionCountsOnceItsAbsentReplicaHasCaughtUp(t *testing.T) {
 			}
 			left := time.Now()
 			for !record().Compared.After(left) {
-				time.Sleep(time.Second)
+				if time.Sleep(time.Second); time.Since(left) > target {
+					t.Fatal("the range is not compared within the target")
+				}
 			}
 			if readRepair {
 				driver.write(only)

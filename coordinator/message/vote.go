@@ -41,7 +41,7 @@ const (
 	primaryVersion = 2
 )
 
-// Primary returns the participant whose vote decides. REQUIRES: Of is not 0.
+// Primary returns the last participant, which is the same in all votes of a transaction. If Of is not 0, its vote decides.
 func (v *Vote) Primary() Participant { return v.Participants[len(v.Participants)-1] }
 
 // SameRound reports whether two votes are of one transaction, or one lone write. The id is unique only on a partition:
