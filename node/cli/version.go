@@ -26,7 +26,7 @@ func VersionCommand(p Program) *cli.Command {
 }
 
 // release is the number of this release, and the newest heading of CHANGELOG.md. node/packaging reads this line.
-const release = "0.9.0"
+const release = "0.10.0"
 
 // version names the release, and the commit and its date if the binary was built with them.
 func version() string {

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -247,8 +246,8 @@ func (s *copySource) next() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	values := buffers.CloneAll(fields) // A value may be its field itself, and is kept.
-	for i, field := range values {
+	values := make([][]byte, len(fields))
+	for i, field := range fields {
 		s.column = s.Columns[i].Name
 		if values[i], err = s.value(i, field, format); err != nil {
 			return nil, err

@@ -111,7 +111,7 @@ func textOf(v *eval.Vector, i int, zone *time.Location) string {
 	return v.TextIn(i, zone)
 }
 
-// decodeIn gives a parameter as a value of its marker's type.
+// decodeIn gives a parameter as a value of its marker's type. It only borrows b, and the caller owns the result.
 func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input) ([]byte, error) {
 	if b == nil {
 		return nil, nil
@@ -120,7 +120,7 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 		return value, nil
 	}
 	if oid == pgtype.TextOID && to == types.VarcharType && to.Validate(b) == nil {
-		return b, nil
+		return bytes.Clone(b), nil
 	}
 	b, oid = asPlainParameter(b, oid, format)
 	element := func(b []byte, oid uint32, format int16, to *types.Type) ([]byte, error) {
