@@ -9,15 +9,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 const module = "github.com/nodedb/nodedb"
 
-// Build puts nodedb into a folder, and returns its path. The binary has the test's choice of sizes. Unlike go build,
-// go run keeps what it has linked in the build cache, so the packages that need the binary share one link.
+// Build puts nodedb into a folder, and returns its path. The binary has the test's choice of sizes, and spoils buffers
+// if the test does. Unlike go build, go run keeps what it has linked in the build cache, so the packages that need the
+// binary share one link.
 //
 // If TestMain calls Build, each test that uses the binary must call WatchSources.
 func Build(dir string) (string, error) {
@@ -25,8 +28,15 @@ func Build(dir string) (string, error) {
 		return "", err
 	}
 	path, args := filepath.Join(dir, "nodedb"), []string{"run", "-exec", "cp"}
+	var linked []string
 	if choice := sizes.Current(); choice != "" {
-		args = append(args, "-ldflags=-X="+module+"/vnodes/base/sizes.linked="+string(choice))
+		linked = append(linked, "-X="+module+"/vnodes/base/sizes.linked="+string(choice))
+	}
+	if buffers.Spoiling() {
+		linked = append(linked, buffers.SpoilFlag)
+	}
+	if linked != nil {
+		args = append(args, "-ldflags="+strings.Join(linked, " "))
 	}
 	out, err := exec.Command("go", append(args, module, path)...).CombinedOutput()
 	if err != nil {
