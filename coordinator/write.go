@@ -309,7 +309,7 @@ func (op *writeOp) leave() {
 		return
 	}
 	c, spent := op.c, op.r.Spent
-	*op = writeOp{onOwn: op.onOwn, onRemote: op.onRemote, bytes: op.bytes[:0]}
+	*op = writeOp{onOwn: op.onOwn, onRemote: op.onRemote, bytes: buffers.Reuse(op.bytes)}
 	if cap(op.bytes) > maxKeptBytes {
 		buffers.Put(op.bytes)
 		op.bytes = nil

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -201,7 +202,7 @@ func (g *FileSource) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbStream, func(in *rpc.Inbound) {
 		g.running.Go(func() {
 			buf := fileBuffers.Get().(*[]byte)
-			defer fileBuffers.Put(buf)
+			defer buffers.Return(&fileBuffers, buf)
 			var err error
 			*buf, err = g.give(in, (*buf)[:0])
 			in.Reply(*buf, err)

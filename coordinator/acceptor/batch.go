@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -205,7 +206,7 @@ func (b *batch) end(err error) {
 		clear(b.steps)
 		clear(b.rows)
 		clear(b.pairs)
-		*b = batch{steps: b.steps[:0], rows: b.rows[:0], pairs: b.pairs[:0], values: b.values[:0], on: b.on}
+		*b = batch{steps: b.steps[:0], rows: b.rows[:0], pairs: b.pairs[:0], values: buffers.Reuse(b.values), on: b.on}
 		batches.Put(b)
 	}
 	done(err)

@@ -8,6 +8,7 @@ package message
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -125,6 +127,7 @@ func newEncoder() *encoder {
 }
 
 func (e *encoder) release() {
+	buffers.Spoil(slices.Clip(e.buf.Bytes()))
 	if e.buf.Cap() <= maxKeptBuffer {
 		encoders.Put(e)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -80,7 +81,7 @@ func Union(pages [][]byte, reverse, descending bool) (page []byte, failed error)
 	if cap(w.arena) <= maxPooledArena {
 		clear(w.cursors)
 		clear(w.fragments[:cap(w.fragments)])
-		*w = walk{cursors: w.cursors[:0], here: w.here, fragments: w.fragments, arena: w.arena[:0]}
+		*w = walk{cursors: w.cursors[:0], here: w.here, fragments: w.fragments, arena: buffers.Reuse(w.arena)}
 		unions.Put(w)
 	}
 	return page, failed

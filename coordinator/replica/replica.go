@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -188,13 +189,13 @@ func (r *Replica) answerNow(in *rpc.Inbound, m *message.ReadMessage) bool {
 	if m.Ranges != nil || len(m.Reduction) > maxInlineReduction {
 		return false
 	}
-	buf := buffers.Get().(*[]byte)
-	defer buffers.Put(buf)
+	buf := pageBuffers.Get().(*[]byte)
+	defer releasePage(buf)
 	page, ok := r.ReadNow(in.Tag.Class, m.Ring, &m.Spec, *buf)
 	if !ok {
 		return false
 	}
-	*buf = page[:0]
+	*buf = page
 	reply := r.replyWith(context.Background(), m, page)
 	message.EncodeReadReply(&reply, func(body []byte) { in.Reply(body, nil) })
 	return true
@@ -225,13 +226,13 @@ func (r *Replica) readOwn(ctx context.Context, m *message.ReadMessage) (*message
 	if m.Room != nil {
 		return r.read(ctx, m, m.Room[:0])
 	}
-	buf := buffers.Get().(*[]byte) // a page that grew from nothing would leave four times its size as garbage
+	buf := pageBuffers.Get().(*[]byte) // a page that grew from nothing would leave four times its size as garbage
 	reply, err := r.read(ctx, m, (*buf)[:0])
 	if err == nil && cap(reply.Page) <= maxPooled { // a larger page has left the buffer
 		keepGrown(buf, reply.Page)
 		reply.Page = bytes.Clone(reply.Page)
 	}
-	buffers.Put(buf)
+	releasePage(buf)
 	return reply, err
 }
 
@@ -252,7 +253,7 @@ func (r *Replica) answer(in *rpc.Inbound, m *message.ReadMessage) {
 		in.Reply(nil, errReadExpired)
 		return
 	}
-	buf := buffers.Get().(*[]byte)
+	buf := pageBuffers.Get().(*[]byte)
 	reply, err := r.read(ctx, m, (*buf)[:0])
 	if err != nil {
 		in.Reply(nil, err)
@@ -261,18 +262,25 @@ func (r *Replica) answer(in *rpc.Inbound, m *message.ReadMessage) {
 		message.EncodeReadReply(reply, func(body []byte) { in.Reply(body, nil) })
 		keepGrown(buf, reply.Page)
 	}
-	buffers.Put(buf)
+	releasePage(buf)
 }
 
 // maxPooled is the largest page buffer kept for reuse, in bytes: well over a full page, which ends behind the row that takes it over 1 MiB.
 const maxPooled = 2 << 20
 
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
+var pageBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// keepGrown lets a buffer be the page that has outgrown it.
+// releasePage returns a buffer to pageBuffers. Nobody may look at its page any more.
+func releasePage(buf *[]byte) {
+	buffers.Spoil(slices.Clip(*buf))
+	*buf = (*buf)[:0]
+	pageBuffers.Put(buf)
+}
+
+// keepGrown lets a buffer be its page, also if the page has outgrown it.
 func keepGrown(buf *[]byte, page []byte) {
-	if cap(page) > cap(*buf) && cap(page) <= maxPooled {
-		*buf = page[:0]
+	if cap(page) >= cap(*buf) && cap(page) <= maxPooled {
+		*buf = page
 	}
 }
 

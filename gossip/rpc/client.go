@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // clientConn is a connection that we dialled: it carries our requests there and the responses back.
@@ -291,6 +293,7 @@ func (c *clientConn) answer(f *frame) {
 	default:
 		call.Done(nil, &RemoteError{Code: Code(f.code), Message: string(f.body), Epoch: f.epoch})
 	}
+	buffers.Spoil(f.body)
 }
 
 // abort implements conn: the reader fails, and ends the connection with the cause.

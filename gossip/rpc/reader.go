@@ -51,6 +51,7 @@ func (c *chunk) release() {
 	c.held.Add(-int64(len(c.buf)))
 	c.held = nil
 	if len(c.buf) == chunkSize {
+		buffers.Spoil(c.buf)
 		chunks.Put(c)
 	} else {
 		buffers.Put(c.buf)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // Pauses of accept after an error, such as running out of file descriptors: it goes on by itself when there are some again.
@@ -301,6 +303,7 @@ func (in *inbound) reply(body []byte, err error) {
 		text := err.Error()
 		c.respond(in.id, code, epoch, []byte(text[:min(len(text), maxErrorText)]))
 	}
+	buffers.Spoil(in.Body)
 	in.chunk.release()
 	c.running.Add(-1)
 }

@@ -3,10 +3,12 @@ package rpc
 import (
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/gossip/wake"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -134,6 +136,7 @@ func (w *writer) take() []byte {
 
 // keep makes a buffer that was written the spare one.
 func (w *writer) keep(out []byte) {
+	buffers.Spoil(slices.Clip(out))
 	if cap(out) <= keepBuffer {
 		w.spare = out
 	} else if cap(out) <= maxLargeBuffer {

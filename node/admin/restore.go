@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -77,7 +78,7 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 		ms = ms[count:]
 	}
 	if len(parts) == 0 { // writes may use it beyond their answers
-		restoreBuffers.Put(room)
+		buffers.Return(&restoreBuffers, room)
 	}
 	for len(parts) > 0 {
 		now := 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -67,7 +68,7 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 		return count, errNoFiles // writes don't wait for such a replica, and leave hints for it
 	}
 	body := restoreBuffers.Get().(*[]byte)
-	defer restoreBuffers.Put(body)
+	defer buffers.Return(&restoreBuffers, body)
 	*body, _ = binary.Append((*body)[:0], binary.BigEndian, head) // of fixed size
 	if *body, err = storage.AppendSortedFile(ctx, *body, ms[:count]); err != nil {
 		return count, err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -237,6 +238,7 @@ type lineReader struct {
 	end         byte // of a row: LF or CR
 	buf         []byte
 	start, stop int
+	lent        []byte // the last row, in buf
 	eof         bool
 	partial     bool // r is a sample that may end inside a row
 	begun       bool
@@ -262,6 +264,8 @@ const longRowBytes = 256 << 10
 // and whether what it saw ends inside quotes. A row that is inside quotes at the end of the input is cut at its first line, and one
 // that is too long is skipped; bad says why. The bytes hold until the next call.
 func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, line int64, bad string, err error) {
+	buffers.Spoil(r.lent)
+	r.lent = nil
 	for {
 		b := r.buf[r.start:r.stop]
 		at, open := find(b)
@@ -290,7 +294,8 @@ func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, li
 
 // take consumes a row of n bytes, and skip bytes in all.
 func (r *lineReader) take(n, skip int) (raw []byte, line int64) {
-	raw = r.buf[r.start : r.start+n]
+	raw = r.buf[r.start : r.start+n : r.start+n]
+	r.lent = raw
 	line = r.line + 1
 	r.line += int64(bytes.Count(r.buf[r.start:r.start+skip], []byte{r.end}))
 	r.start += skip

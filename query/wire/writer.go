@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/wake"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -267,6 +268,7 @@ func (w *Writer) pack(b *burst) []byte {
 
 // keep makes a burst's buffer the next one's, unless it is large.
 func (w *Writer) keep(b *burst) {
+	buffers.Spoil(slices.Clip(b.buf))
 	if w.spare = b.buf[:0]; cap(w.spare) > keepBufferBytes {
 		leaveLarge(w.spare)
 		w.spare = nil

@@ -3,6 +3,8 @@ package colcodec
 import (
 	"slices"
 	"sync"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // listPool lends lists for the time of one call, so that encoding makes little garbage.
@@ -29,6 +31,7 @@ func (p *listPool[T]) take(n int) *[]T {
 }
 
 func (p *listPool[T]) release(list *[]T) {
+	buffers.Spoil(slices.Clip(*list))
 	if cap(*list) <= maxPooled {
 		p.free.Put(list)
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/huff0"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // A sequence is a list of integers that is always decoded whole, such as the values of one series over time. It is
@@ -212,6 +214,12 @@ var (
 	huffmanReaders = sync.Pool{New: func() any { return new(huffman) }}
 )
 
+func (h *huffman) release(to *sync.Pool) {
+	buffers.Spoil(slices.Clip(h.Out))
+	buffers.Spoil(slices.Clip(h.codes))
+	to.Put(h)
+}
+
 func (h *huffman) compress(codes []byte) (block []byte, err error) {
 	h.Reuse = huff0.ReusePolicyNone
 	compress := huff0.Compress1X
@@ -230,7 +238,7 @@ func (s *Sequencer) appendHuffman(dst []byte, mode int, p *plan) ([]byte, bool) 
 		s.bytes[i] = byte(q - least)
 	}
 	h := huffmanWriters.Get().(*huffman)
-	defer huffmanWriters.Put(h)
+	defer h.release(&huffmanWriters)
 	block, err := h.compress(s.bytes)
 	if err != nil || 8*len(block)+outliers*(outlierBits+8) > p.bits-p.bits/16 {
 		return dst, false
@@ -365,7 +373,7 @@ func (c *Cursor) huffman(items []int64, base, step int64) {
 		return
 	}
 	h := huffmanReaders.Get().(*huffman)
-	defer huffmanReaders.Put(h)
+	defer h.release(&huffmanReaders)
 	_, streams, err := huff0.ReadTable(block, &h.Scratch)
 	if !c.Require(err == nil) {
 		return

@@ -65,7 +65,7 @@ func (s *Sequencer) appendClasses(dst []byte, values []int64) []byte {
 	}
 	s.other = binary.LittleEndian.AppendUint64(s.other, word)[:len(s.other)+(used+7)/8]
 	h := huffmanWriters.Get().(*huffman)
-	defer huffmanWriters.Put(h)
+	defer h.release(&huffmanWriters)
 	block, err := h.compress(s.bytes)
 	if err != nil {
 		return dst

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -105,8 +106,16 @@ const (
 	partSteps
 )
 
+// Forget says that nobody looks at what the Chunk has decoded any more.
+func (c *Chunk) Forget() {
+	buffers.Spoil(c.words)
+	buffers.Spoil(c.ticks)
+	buffers.Spoil(c.written)
+}
+
 // Open reads the head of a chunk, and keeps b.
 func (c *Chunk) Open(b []byte) error {
+	c.Forget()
 	in := colcodec.Cursor{Rest: b}
 	if version := in.Byte(); (version < firstVersion || version > chunkVersion) && !in.Damaged {
 		return fmt.Errorf("%w %d of a chunk, this nodedb knows %d", row.ErrVersion, version, chunkVersion)

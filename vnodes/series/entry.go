@@ -6,6 +6,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -29,7 +30,7 @@ func (b *Batch) AppendEntry(dst []byte) []byte {
 		return b.Append(dst)
 	}
 	scratch := entryScratch.Get().(*[]byte)
-	defer entryScratch.Put(scratch)
+	defer buffers.Return(&entryScratch, scratch)
 	*scratch = s2.Encode((*scratch)[:cap(*scratch)], b.Sections)
 	return append(append(dst, entryCompressed), *scratch...)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -84,6 +85,9 @@ func (m *Merger) Forget() {
 			s.forgetHead()
 		}
 		s.stored, s.last = nil, nil
+		s.chunk.Forget()
+		buffers.Spoil(s.arena)
+		buffers.Spoil(s.kept)
 	}
 	clear(m.out)
 }

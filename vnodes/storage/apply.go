@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -83,8 +84,8 @@ var writes = sync.Pool{New: func() any { return new(write) }}
 func (w *write) release() {
 	if max(cap(w.hot), cap(w.slots), cap(w.rows)) <= maxPooledOps {
 		*w = write{
-			slots: w.slots[:0], ended: w.ended[:0], rows: w.rows[:0], prefix: w.prefix[:0], hot: w.hot[:0], headers: w.headers[:0], follow: w.follow,
-			heads: w.heads.emptied(), entered: w.entered,
+			slots: w.slots[:0], ended: w.ended[:0], rows: w.rows[:0], prefix: buffers.Reuse(w.prefix), hot: w.hot[:0],
+			headers: w.headers[:0], follow: w.follow, heads: w.heads.emptied(), entered: w.entered,
 		}
 		writes.Put(w)
 	}

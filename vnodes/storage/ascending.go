@@ -15,7 +15,7 @@ var minAscendingReads = sizes.Vary("storage.minAscendingReads", 32, 2)
 // stored. They share an iterator, whose seeks go on from the blocks that it has open. So all see the state at its opening.
 type ascending struct {
 	source
-	it    *pebble.Iterator
+	it    iterator
 	table *table
 }
 
@@ -26,7 +26,7 @@ func (e *engineCore) openAscending(from source, t *table, reads int) *ascending 
 	}
 	lower, upper := tableSpan(t.id)
 	before := e.doubt.glance(&e.doubt.all)
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true})
+	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}))
 	if err != nil {
 		return nil
 	}

@@ -264,7 +264,7 @@ type flushedRow struct {
 // meanwhile, so do may wait.
 func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
 	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
-		it, err := bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true})
+		it, err := lending(bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 		if err != nil {
 			return err
 		}

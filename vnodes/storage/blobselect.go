@@ -199,7 +199,7 @@ func getsZstd(codec *block.CompressionProfile, data []byte) bool {
 // suits reports whether a write was most of its row, in a narrow partition.
 func (s *blobSelection) suits(w *largeWrite) (bool, error) {
 	prefix := w.key[:splitKey(w.key)]
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: appendPrefixEnd(nil, prefix)})
+	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: appendPrefixEnd(nil, prefix)}))
 	if err != nil {
 		return false, err
 	}

@@ -117,7 +117,7 @@ func (s *blobSets) lookUpChunks(w *write) error {
 
 func (s *blobSets) exists(t *table, key []byte) (found bool, err error) {
 	err = s.readPublished(doubtSlot(t.id, t.tokenIn(key)), func() error {
-		it, err := s.db.NewIter(nil)
+		it, err := lending(s.db.NewIter(nil))
 		if err != nil {
 			return err
 		}

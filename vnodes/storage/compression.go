@@ -236,7 +236,7 @@ func (e *Engine) touch(span pebble.KeyRange) error {
 		return err
 	}
 	defer e.leave()
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ type cursor interface {
 
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
-	it    *pebble.Iterator
+	it    iterator
 	blobs *blobs          // reads the rows in blob files; nil: Pebble does
 	blob  *direct.Fetcher // nil until there is such a row
 	keeps bool            // the blocks of blob files that it passes are worth caching
@@ -138,7 +138,7 @@ func (c *getCursor) seekPrefixGE(key []byte) bool {
 		return false
 	}
 	c.found = key
-	if c.bytes, c.closer, c.err = c.from.Get(key); c.err == nil {
+	if c.bytes, c.closer, c.err = lendingValue(c.from.Get(key)); c.err == nil {
 		return true
 	}
 	if errors.Is(c.err, pebble.ErrNotFound) {

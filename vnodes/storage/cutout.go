@@ -263,7 +263,7 @@ func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
 		s.series.mu.Lock()
 		defer s.series.mu.Unlock()
 	}
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End})
+	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
 	if err != nil {
 		return err
 	}

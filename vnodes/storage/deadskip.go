@@ -230,7 +230,7 @@ type entryCursor struct {
 
 // openEntries returns a cursor over [lower, upper). REQUIRES: the view is not newer than the source.
 func openEntries(from source, view deadView, lower, upper []byte, backward bool) (*entryCursor, error) {
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	c := &entryCursor{pebbleCursor: pebbleCursor{it: it}, view: view, lower: lower, upper: upper}
 	if c.skip.cur, c.skip.backward = &c.pebbleCursor, backward; view.runs != nil {
 		c.skip.view = &c.view

@@ -177,7 +177,7 @@ func (c *entryCopy) writeAll(to *record.Writer, ranges []pebble.KeyRange) error 
 	for _, r := range ranges {
 		_ = b.DeleteRange(r.Start, r.End, nil) // fails only for indexed batches
 	}
-	it, err := c.core.db.NewIter(nil)
+	it, err := lending(c.core.db.NewIter(nil))
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func (c *entryCopy) update(keys [][]byte) error {
 	}
 	b := new(pebble.Batch)
 	for _, key := range keys {
-		value, closer, err := c.core.db.Get(key)
+		value, closer, err := lendingValue(c.core.db.Get(key))
 		if err == nil {
 			err = errors.Join(b.Set(key, value, nil), closer.Close())
 		} else if errors.Is(err, pebble.ErrNotFound) {

@@ -54,7 +54,7 @@ func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, s
 		}
 		cur = c
 	} else {
-		it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 		if err != nil {
 			return 0, 0, err
 		}

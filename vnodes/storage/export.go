@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
@@ -35,7 +36,7 @@ func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte
 		return e.exportSeries(ctx, *spec, dst)
 	}
 	page := exportPages.Get().(*[]byte)
-	defer exportPages.Put(page)
+	defer buffers.Return(&exportPages, page)
 	if *page, err = e.Read(ctx, spec, *page); err != nil {
 		return nil, nil, err
 	}

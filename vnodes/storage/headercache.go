@@ -243,14 +243,15 @@ func (r *reader) mayUseHeaderCache() bool {
 
 // newIterator opens the reader's iterator. If the cache has the header that the iterator sees, it sets r.cached, and
 // the iterator has only the rows. A pin can use a header that has not changed since.
-func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
+func (r *reader) newIterator(from source) (it iterator, err error) {
 	if r.spec.Local.Once && r.spec.Key == nil {
-		it, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
-		return it, err
+		var uncached *pebble.Iterator
+		uncached, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
+		return lending(uncached, err)
 	}
 	if r.cached != nil { // a rowReader has kept it
 		r.lower[len(r.prefix)] = markerRow
-		return from.NewIter(&r.bounds)
+		return lending(from.NewIter(&r.bounds))
 	}
 	var entry *headerEntry
 	pin, pinned := from.(*pinSource)
@@ -258,14 +259,14 @@ func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
 		entry = r.core.headers.find(r.prefix)
 	}
 	if entry == nil {
-		return from.NewIter(&r.bounds)
+		return lending(from.NewIter(&r.bounds))
 	}
 	if it, err = r.openCached(entry); err == nil && pinned {
 		if entry.changed.Load() > pin.headerClock {
 			r.cached = nil
 		}
 		if err = it.Close(); err == nil {
-			it, err = from.NewIter(&r.bounds)
+			it, err = lending(from.NewIter(&r.bounds))
 		}
 	}
 	if err == nil && r.cached != nil {
@@ -278,7 +279,7 @@ func (r *reader) newIterator(from source) (it *pebble.Iterator, err error) {
 
 // openCached opens an iterator over the present state, and sets r.cached to the header that it sees. r.cached stays nil
 // if the entry was dropped meanwhile.
-func (r *reader) openCached(entry *headerEntry) (*pebble.Iterator, error) {
+func (r *reader) openCached(entry *headerEntry) (iterator, error) {
 	cache := &r.core.headers
 	entry.used.Store(cache.clock.Add(1))
 	entry.updating.Lock()
@@ -306,10 +307,10 @@ func (r *reader) openCached(entry *headerEntry) (*pebble.Iterator, error) {
 
 // openBetweenWrites opens an iterator that sees exactly the writes that the entry has. It waits for writers only if the
 // partition is being written.
-func (r *reader) openBetweenWrites(entry *headerEntry) (it *pebble.Iterator, pending [][]byte, ok bool, err error) {
+func (r *reader) openBetweenWrites(entry *headerEntry) (it iterator, pending [][]byte, ok bool, err error) {
 	e := r.core
 	open := func() {
-		it, err = e.db.NewIter(&r.bounds)
+		it, err = lending(e.db.NewIter(&r.bounds))
 		pending, ok = e.headers.pendingOf(entry)
 	}
 	word := e.doubt.wordOf(r.spec)
@@ -327,7 +328,7 @@ func (r *reader) openBetweenWrites(entry *headerEntry) (it *pebble.Iterator, pen
 }
 
 // loadHeader reads the header under a key, which may be absent.
-func loadHeader(it *pebble.Iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
+func loadHeader(it iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
 	header := &seekableHeader{rest: row.EmptyHeader}
 	if !it.SeekPrefixGE(key) || !bytes.Equal(it.Key(), key) {
 		return header, it.Error()

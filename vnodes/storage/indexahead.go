@@ -120,7 +120,7 @@ func (p *prefetcher) loadWave() {
 // loadBlocksOf brings a key into the block cache, and its value unless that has more than most bytes. It returns the
 // value's size. It ignores errors, because the read that follows meets them too.
 func loadBlocksOf(from source, blobs *blobs, key []byte, most int) int {
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)})
+	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
 	if err != nil {
 		return 0
 	}

@@ -171,7 +171,7 @@ func (a *audit) lost(entries []entry) (lost []entry, err error) {
 }
 
 func hasEntry(from getter, one entry) (bool, error) {
-	value, closer, err := from.Get(one.key)
+	value, closer, err := lendingValue(from.Get(one.key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}

@@ -331,7 +331,7 @@ func (si *Indexes) absent() (ids []row.StorageID, err error) {
 	tables := si.tables.Load()
 	all := appendSystemKey(nil, spaceEngine, indexPrefix)
 	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.
-	it, err := si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: appendSystemKey(nil, spaceEngine+1, "")})
+	it, err := lending(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: appendSystemKey(nil, spaceEngine+1, "")}))
 	if err != nil {
 		return nil, err
 	}

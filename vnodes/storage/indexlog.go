@@ -265,7 +265,7 @@ func (s frozenState) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
 }
 
 func (s frozenState) Get(key []byte) (value []byte, _ io.Closer, err error) {
-	it, err := s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true})
+	it, err := lending(s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true}))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -39,7 +39,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
 	}
-	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,7 +64,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 }
 
 // keyOr returns a copy of an iterator's key, or end if it has none.
-func keyOr(it *pebble.Iterator, end []byte) []byte {
+func keyOr(it iterator, end []byte) []byte {
 	if it.Valid() {
 		return bytes.Clone(it.Key())
 	}
@@ -72,7 +72,7 @@ func keyOr(it *pebble.Iterator, end []byte) []byte {
 }
 
 // begin collects the first entry of as many terms as fit, and leaves the iterator at the next term.
-func (m *termMerge) begin(s *indexSweep, it *pebble.Iterator) error {
+func (m *termMerge) begin(s *indexSweep, it iterator) error {
 	var seek []byte
 	for ok, size := it.First(), 0; ok && size < mergedTermBytes && s.ended() == nil; ok = it.SeekGE(seek) {
 		s.task.Checkpoint()
@@ -87,7 +87,7 @@ func (m *termMerge) begin(s *indexSweep, it *pebble.Iterator) error {
 }
 
 // take returns the entries of the next rows: walkEntries, and the rest of the last row.
-func (m *termMerge) take(s *indexSweep, it *pebble.Iterator) (entries []entry, _ error) {
+func (m *termMerge) take(s *indexSweep, it iterator) (entries []entry, _ error) {
 	var lastRow, seek []byte
 	for len(m.heads) > 0 && (len(entries) < walkEntries || bytes.Equal(m.heads[0].place(), lastRow)) {
 		s.task.Checkpoint()

@@ -13,7 +13,7 @@ import (
 // sieve walks the entries of ReadSpec.Local.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.
 type sieve struct {
 	index *index
-	it    *pebble.Iterator
+	it    iterator
 	key   []byte // the term and its marker, which are head bytes; then the last place asked for
 	head  int
 	ok    bool
@@ -30,7 +30,7 @@ func (m *matcher) openSieve(from source, t *table, also *storeapi.Match) error {
 		return nil
 	}
 	term := (*indexes)[i].appendTerm(nil, also.Value)
-	it, err := from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: appendPrefixEnd(nil, term)})
+	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: appendPrefixEnd(nil, term)}))
 	if err == nil {
 		m.sieve = &sieve{index: (*indexes)[i], it: it, key: append(term, markerRow), head: len(term) + 1, ok: it.First()}
 	}

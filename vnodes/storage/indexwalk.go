@@ -81,7 +81,7 @@ func (si *Indexes) loadWalk(x *index) error {
 	if w.loaded {
 		return nil
 	}
-	value, closer, err := si.db.Get(walkKey(x.ID))
+	value, closer, err := lendingValue(si.db.Get(walkKey(x.ID)))
 	if err == nil {
 		value = bytes.Clone(value)
 		err = closer.Close()

@@ -104,7 +104,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 	if !l.raw {
 		return l.e.Read(ctx, &storeapi.ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
 	}
-	value, closer, err := l.e.db.Get(append(appendPrefix(nil, limitTable, token, key), markerRow))
+	value, closer, err := lendingValue(l.e.db.Get(append(appendPrefix(nil, limitTable, token, key), markerRow)))
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error) {
 	if l.raw {
 		lower, upper := tableSpan(limitTable)
-		it, err := l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		it, err := lending(l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 		if err != nil {
 			return 0, err
 		}

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -90,6 +92,8 @@ func (m *valueMerger) Finish(bool) ([]byte, io.Closer, error) {
 
 // Close gives the buffers back.
 func (m *valueMerger) Close() error {
+	buffers.Spoil(slices.Clip(m.buf))
+	buffers.Spoil(slices.Clip(m.out))
 	if cap(m.buf)+cap(m.out) <= maxPooledMerge {
 		m.buf, m.ends, m.out = m.buf[:0], m.ends[:0], m.out[:0]
 		valueMergers.Put(m)

@@ -80,7 +80,7 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 	defer p.steps.End()
 	defer budget.Recover(&err, "preparing rows")
 	lower, upper := tableSpan(p.table.id)
-	stored, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	stored, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
 	return p.e.verdict(p.e.db.Apply(w.batch, pebble.NoSync))
 }
 
-func (p *preparedRows) addRows(m *row.Mutation, stored *pebble.Iterator) error {
+func (p *preparedRows) addRows(m *row.Mutation, stored iterator) error {
 	p.table.seeRows(m)
 	p.key = appendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
 	prefix := len(p.key)

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -41,6 +42,7 @@ var maxPooledReader = sizes.Vary("storage.maxPooledReader", 1<<20, 64)
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrLost, ErrDamaged, any other ErrCorrupt (the engine has stopped), ctx.Err().
 func (e *Engine) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+	buffers.Spoil(slices.Clip(buf)) // the caller is done with its last page
 	since := e.Integrity.Loss()
 	page, err := e.readStored(ctx, spec, buf)
 	return e.ifWhole(since, spec, page, err)
@@ -234,9 +236,11 @@ func (r *reader) release() {
 	}
 	r.w.Forget()
 	*r = reader{
-		w: r.w, picker: r.picker, series: r.series, raised: r.raised[:0], versions: r.versions,
-		prefix: r.prefix[:0], partitionKey: r.partitionKey[:0], headerBytes: r.headerBytes[:0], resumePrefix: r.resumePrefix[:0],
-		lower: r.lower[:0], upper: r.upper[:0], seek: r.seek[:0], shadow: r.shadow[:0], purged: r.purged[:0], fromBuf: r.fromBuf[:0],
+		w: r.w, picker: r.picker, series: r.series, raised: buffers.Reuse(r.raised), versions: r.versions,
+		prefix: buffers.Reuse(r.prefix), partitionKey: buffers.Reuse(r.partitionKey),
+		headerBytes: buffers.Reuse(r.headerBytes), resumePrefix: buffers.Reuse(r.resumePrefix),
+		lower: buffers.Reuse(r.lower), upper: buffers.Reuse(r.upper), seek: buffers.Reuse(r.seek),
+		shadow: buffers.Reuse(r.shadow), purged: buffers.Reuse(r.purged), fromBuf: buffers.Reuse(r.fromBuf),
 	}
 	readers.Put(r)
 }

@@ -42,7 +42,7 @@ func (r *reader) loadSlices(wave []storeapi.Slice) {
 		if s.End != nil {
 			bounds.UpperBound = r.keyOfRow(s.End)
 		}
-		it, err := r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds})
+		it, err := lending(r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds}))
 		if err != nil {
 			break
 		}

@@ -192,9 +192,10 @@ func (st *seriesTables) load(o *Options) (err error) {
 }
 
 func (st *seriesTables) replay(s *seriesStore) error {
-	it, err := st.db.NewIter(&pebble.IterOptions{
+	it, err := lending(st.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, s.id, areaLog), UpperBound: appendArea(nil, s.id, areaLog+1),
-	})
+	}))
+
 	if err != nil {
 		return err
 	}
@@ -340,13 +341,13 @@ func (st *seriesTables) pin() *pinned {
 }
 
 // view returns an iterator over the table, and its heads of the same moment.
-func (s *seriesStore) view(from source, o *pebble.IterOptions) (*pebble.Iterator, heads, error) {
+func (s *seriesStore) view(from source, o *pebble.IterOptions) (iterator, heads, error) {
 	if p, ok := from.(*pinned); ok {
-		it, err := p.NewIter(o)
+		it, err := lending(p.NewIter(o))
 		return it, p.heads[s.id], err
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	it, err := from.NewIter(o)
+	it, err := lending(from.NewIter(o))
 	return it, s.heads(), err
 }

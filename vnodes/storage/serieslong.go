@@ -26,9 +26,10 @@ func (e *Engine) AllowSeriesFormat4() { e.series.allowFormat4.Store(true) }
 
 // findLongChunks notes whether a table that is being opened has any.
 func (st *seriesTables) findLongChunks(s *seriesStore) error {
-	it, err := st.db.NewIter(&pebble.IterOptions{
+	it, err := lending(st.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, s.id, firstPeriod), UpperBound: appendArea(nil, s.id, firstWindow),
-	})
+	}))
+
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (p *packer) withLongChunks(rows []row.Entry, first, last area) ([]row.Entry
 func (p *packer) nextIn() bool { return p.fulls.Next() && bytes.HasPrefix(p.fulls.Key(), p.prefix) }
 
 // openAt opens the chunk under an iterator.
-func openAt(it *pebble.Iterator, c *series.Chunk) error {
+func openAt(it iterator, c *series.Chunk) error {
 	stored, err := it.ValueAndErr()
 	if err != nil {
 		return err
@@ -122,9 +123,10 @@ func openAt(it *pebble.Iterator, c *series.Chunk) error {
 // trimPeriod takes the expired rows out of the long chunks of the period that has the cut-off.
 func (p *packer) trimPeriod() (err error) {
 	period := windowAt(p.def, p.def.Cutoff).period()
-	it, err := p.owner.db.NewIter(&pebble.IterOptions{
+	it, err := lending(p.owner.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, p.s.id, period), UpperBound: appendArea(nil, p.s.id, period+1),
-	})
+	}))
+
 	if err != nil {
 		return err
 	}

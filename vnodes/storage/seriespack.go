@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -55,8 +56,8 @@ type packer struct {
 
 	// A pass changes each series once, so its iterators need not see its own writes. They must not seek among many of
 	// them either: Pebble steps over each entry that is newer than an iterator.
-	smalls     *pebble.Iterator // only moves forward
-	fulls      *pebble.Iterator // ends with each batch; nil: not open
+	smalls     iterator // only moves forward
+	fulls      iterator // ends with each batch; nil: not open
 	settle     bool
 	wide       bool // see serieswide.go
 	tookSmalls bool
@@ -103,6 +104,10 @@ func (p *packer) release() {
 	clear(p.rows[:cap(p.rows)]) // they point into a head
 	clear(p.old[:cap(p.old)])
 	clear(p.loose[:cap(p.loose)])
+	for _, b := range [...][]byte{p.escaped, p.prefix, p.key, p.value, p.room, p.smallBytes, p.arena, p.oldArena} {
+		buffers.Spoil(b)
+	}
+	p.chunk.Forget()
 	*p = packer{packScratch: p.packScratch}
 	packers.Put(p)
 }
@@ -177,7 +182,7 @@ func (p *packer) pass(view series.HeadView, settled *vnodes.Range) (err error) {
 	if !whole {
 		lower, upper = areaBounds(p.s.id, areaSmall, *settled)
 	}
-	if p.smalls, err = p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}); err != nil {
+	if p.smalls, err = lending(p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
@@ -229,9 +234,10 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 
 func (p *packer) openFulls() (err error) {
 	if id := p.s.id; p.fulls == nil {
-		p.fulls, err = p.owner.db.NewIter(&pebble.IterOptions{
+		p.fulls, err = lending(p.owner.db.NewIter(&pebble.IterOptions{
 			LowerBound: appendArea(nil, id, firstPeriod), UpperBound: appendArea(nil, id, lastWindow+1),
-		})
+		}))
+
 	}
 	return err
 }

@@ -180,7 +180,7 @@ func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 
 func (p *packer) dropSpan(span pebble.KeyRange) error {
 	st, ctx := p.owner, p.ctx
-	it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	it, err := lending(st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (p *packer) dropSpan(span pebble.KeyRange) error {
 // bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
 func (st *seriesTables) bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
 	_, upper := tableSpan(id)
-	it, err := st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper})
+	it, err := lending(st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper}))
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +253,7 @@ func (st *seriesTables) size(id row.StorageID, r vnodes.Range) (total uint64, er
 // touchChunk writes a chunk or a head entry again as it is, if it is still there.
 func (st *seriesTables) touchChunk(s *seriesStore, key []byte) error {
 	return st.withTurn(context.Background(), s, func(p *packer) error {
-		value, closer, err := st.db.Get(key)
+		value, closer, err := lendingValue(st.db.Get(key))
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}

@@ -11,6 +11,7 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -60,7 +61,9 @@ func (e *Engine) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf [
 	}
 	p := samplePages.Get().(*samplePage)
 	defer func() {
-		*p = samplePage{chunk: p.chunk, periods: p.periods[:0], run: p.run[:0], last: p.last}
+		p.chunk.Forget()
+		buffers.Spoil(p.last)
+		*p = samplePage{chunk: p.chunk, periods: p.periods[:0], run: buffers.Reuse(p.run), last: p.last}
 		samplePages.Put(p)
 	}()
 	p.SeriesScan, p.spec, s.sliced = s, spec, true

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
@@ -19,9 +20,9 @@ type seriesWalk struct {
 	def    *series.Definition
 	span   series.Span // no row outside it is wanted
 	heads  heads
-	fulls  *pebble.Iterator
-	others *pebble.Iterator // for headers and small chunks; a clone of fulls
-	longs  *pebble.Iterator // another clone, made for the first walk over long chunks
+	fulls  iterator
+	others iterator // for headers and small chunks; a clone of fulls
+	longs  iterator // another clone, made for the first walk over long chunks
 	err    error
 
 	bounds, otherBounds pebble.IterOptions
@@ -81,7 +82,7 @@ func walkSeries(from source, t *table, in series.Span) (_ *seriesWalk, err error
 	if w.fulls, w.heads, err = t.series.view(from, &w.bounds); err != nil {
 		return nil, err
 	}
-	if w.others, err = w.fulls.Clone(pebble.CloneOptions{IterOptions: &w.otherBounds}); err != nil {
+	if w.others, err = lending(w.fulls.Clone(pebble.CloneOptions{IterOptions: &w.otherBounds})); err != nil {
 		return nil, errors.Join(err, w.fulls.Close())
 	}
 	w.t, w.def = t, t.series.def.Load() // after the view: it is no older than any drop of windows in there
@@ -99,12 +100,13 @@ func (w *seriesWalk) close() error {
 	w.merger.Whole = nil
 	w.t, w.heads, w.fulls, w.others, w.longs, w.err = nil, heads{}, nil, nil, nil, nil
 	w.areas, w.names, w.hasList, w.search = w.areas[:0], [2][]series.Name{}, false, nil
+	w.escaped, w.seek, w.target = buffers.Reuse(w.escaped), buffers.Reuse(w.seek), buffers.Reuse(w.target)
 	seriesWalks.Put(w)
 	return err
 }
 
 // valid notes the error of an iterator that found nothing.
-func (w *seriesWalk) valid(it *pebble.Iterator, found bool) bool {
+func (w *seriesWalk) valid(it iterator, found bool) bool {
 	if !found && w.err == nil {
 		w.err = it.Error()
 	}
@@ -197,7 +199,7 @@ func (w *seriesWalk) seekAreas(anew bool) *series.Name {
 	return &w.order[0].next
 }
 
-func (w *seriesWalk) iteratorOf(a area) *pebble.Iterator {
+func (w *seriesWalk) iteratorOf(a area) iterator {
 	if a < firstPeriod {
 		return w.others
 	}
@@ -267,7 +269,7 @@ func (w *seriesWalk) header() []byte {
 	return w.value(w.others)
 }
 
-func (w *seriesWalk) value(it *pebble.Iterator) []byte {
+func (w *seriesWalk) value(it iterator) []byte {
 	value, err := it.ValueAndErr()
 	if err != nil && w.err == nil {
 		w.err = err
@@ -330,7 +332,7 @@ func (w *seriesWalk) nextFull(run int) (chunk, last []byte, err error) {
 			return nil, nil, nil
 		}
 		if w.longs == nil {
-			if w.longs, err = it.Clone(pebble.CloneOptions{}); err != nil {
+			if w.longs, err = lending(it.Clone(pebble.CloneOptions{})); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -380,7 +382,7 @@ func (w *seriesWalk) findArea(r *chunkRun) bool {
 }
 
 // seekFull goes to the series' first chunk of the walk in the run's area, or else beyond its chunks there.
-func (w *seriesWalk) seekFull(r *chunkRun, it *pebble.Iterator) bool {
+func (w *seriesWalk) seekFull(r *chunkRun, it iterator) bool {
 	r.prefix = append(w.prefixIn(r.prefix[:0], r.at), markerValue)
 	w.seek = append(w.seek[:0], r.prefix...)
 	if !w.reverse {

@@ -208,7 +208,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 		return newMemCursor(s.t.memory, from, upper, false), nil
 	}
 	defer s.e.hot.lockAll()()
-	it, err := s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper})
+	it, err := lending(s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper}))
 	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // readDoomed reads them again
 }
 

@@ -50,7 +50,7 @@ func (s *sweep) tryLockDoomed() ([][]byte, func(), error) {
 
 func (s *sweep) readDoomed() (values [][]byte, err error) {
 	unlock := s.e.hot.lockAll() // As in open, no flush may hide a row.
-	it, err := s.e.db.NewIter(nil)
+	it, err := lending(s.e.db.NewIter(nil))
 	unlock()
 	if err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (e *Engine) GetSystem(key string) ([]byte, error) {
 }
 
 func (e *engineCore) getSystem(key string) ([]byte, error) {
-	value, closer, err := e.db.Get(appendSystemKey(nil, spaceSystem, key))
+	value, closer, err := lendingValue(e.db.Get(appendSystemKey(nil, spaceSystem, key)))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -185,10 +185,10 @@ func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, v
 }
 
 // systemIterator stands for what was visible when it was made.
-func (e *engineCore) systemIterator(o *pebble.IterOptions) (*pebble.Iterator, error) {
+func (e *engineCore) systemIterator(o *pebble.IterOptions) (iterator, error) {
 	for {
 		before := e.doubt.glance(&e.doubt.system)
-		it, err := e.db.NewIter(o)
+		it, err := lending(e.db.NewIter(o))
 		if err != nil || before.sawAll(&e.doubt) {
 			return it, err
 		}

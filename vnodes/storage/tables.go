@@ -369,7 +369,7 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 // nextStored gives the first storage id at or above id that follows the prefix in any key.
 func (d *dropper) nextStored(prefix []byte, id row.StorageID) (next row.StorageID, found bool, err error) {
 	withID := func(id row.StorageID) []byte { return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(id)) }
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(maxStorageID + 1)})
+	it, err := lending(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(maxStorageID + 1)}))
 	if err != nil {
 		return 0, false, err
 	}

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // tableWriteBytes is how much of an SSTable is written with one system call.
@@ -43,6 +45,7 @@ func (f *tableFile) flush() {
 		return
 	}
 	_, f.err = f.File.Write(f.buf[:f.used])
+	buffers.Spoil(f.buf[:f.used:f.used])
 	tableBuffers.Put(f.buf)
 	f.buf, f.used = nil, 0
 }

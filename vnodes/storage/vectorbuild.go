@@ -379,7 +379,7 @@ func (b *vectorBuild) deleteOld() error {
 			break
 		}
 	}
-	it, err := vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := lending(vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}

@@ -219,7 +219,7 @@ func (vi *vectorIndexes) open(x *index) error {
 }
 
 func (vi *vectorIndexes) decodeValue(key []byte, decode func(value []byte) error) error {
-	value, closer, err := vi.db.Get(key)
+	value, closer, err := lendingValue(vi.db.Get(key))
 	if err != nil {
 		return err
 	}

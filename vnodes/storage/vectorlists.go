@@ -264,7 +264,7 @@ func (r *listReader) load(number int, visit func(*postings, listPart)) (whole bo
 	}
 	p.reset()
 	lower := r.g.appendList(nil, number)
-	it, err := r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: appendPrefixEnd(nil, lower)})
+	it, err := lending(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: appendPrefixEnd(nil, lower)}))
 	if err != nil {
 		return false, err
 	}

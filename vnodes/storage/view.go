@@ -301,8 +301,8 @@ func (r *rowReader) keptHeader() (_ *seekableHeader, err error) {
 		return nil, nil
 	}
 	if r.header == nil {
-		var it *pebble.Iterator
-		if it, err = r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)}); err != nil {
+		var it iterator
+		if it, err = lending(r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)})); err != nil {
 			return nil, err
 		}
 		r.header, err = loadHeader(it, r.headerKey, &headerCost{})

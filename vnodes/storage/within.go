@@ -104,7 +104,7 @@ func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boun
 	}
 	defer e.leave()
 	lower, upper := appendRangeBounds(nil, nil, id, r)
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return first, last, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
@@ -202,6 +203,7 @@ func (f *flight) end(body []byte, err error) {
 	n.mu.Unlock()
 	if live {
 		f.call.Done(body, err)
+		buffers.Spoil(body)
 	}
 }
 
@@ -327,8 +329,12 @@ func (n *Network) arrive(f *flight) {
 	case !time.Now().Before(f.deadline):
 		reply(nil, &rpc.RemoteError{Code: rpc.CodeExpired, Message: f.call.Verb.String() + " came after its deadline"})
 	default:
-		(*h)(&rpc.Inbound{From: rpc.Peer{ID: us.HostID, Addr: f.from.addr}, Verb: f.call.Verb, Body: bytes.Clone(f.call.Body),
-			Deadline: f.deadline, Trace: f.call.Trace, Tag: f.call.Tag, Reply: reply})
+		lent := bytes.Clone(f.call.Body)
+		(*h)(&rpc.Inbound{From: rpc.Peer{ID: us.HostID, Addr: f.from.addr}, Verb: f.call.Verb, Body: lent,
+			Deadline: f.deadline, Trace: f.call.Trace, Tag: f.call.Tag, Reply: func(body []byte, err error) {
+				reply(body, err)
+				buffers.Spoil(lent)
+			}})
 	}
 }
 

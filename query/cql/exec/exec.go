@@ -3,6 +3,7 @@ package exec
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -158,6 +160,7 @@ func (r *Result) Release() {
 	if r.lent == nil {
 		r.lent = new([]byte)
 	}
+	buffers.Spoil(slices.Clip(r.Rows))
 	*r.lent = r.Rows[:0]
 	r.home.Put(r.lent)
 	r.Rows, r.home, r.lent = nil, nil, nil

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -70,6 +71,7 @@ func isPoint(spec *storeapi.ReadSpec) bool {
 func (p *rooms) leave(r *room, again bool) {
 	p.bySize[r.size].used.Add(-1)
 	if again {
+		buffers.Spoil(r.bytes[:r.filled:r.filled])
 		r.filled = 0
 		p.bySize[r.size].free.Put(r)
 	} else if r.filled < cap(r.bytes)/4 { // a larger page was worth the allocation

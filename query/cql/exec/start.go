@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -137,7 +138,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 }
 
 func (s *startedWrite) release() {
-	room := s.room[:0]
+	room := buffers.Reuse(s.room)
 	if cap(room) > maxKeptRoom {
 		room = make([]byte, 0, firstRoom)
 	}
@@ -195,7 +196,7 @@ func (s *startedRead) release() {
 	}
 	onPage := s.onPage
 	*s = startedRead{}
-	s.onPage, s.page, s.walk.rows = onPage, page, rows[:0]
+	s.onPage, s.page, s.walk.rows = onPage, buffers.Reuse(page), buffers.Reuse(rows)
 	startedReads.Put(s)
 }
 

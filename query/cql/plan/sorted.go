@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -210,6 +211,7 @@ var termRooms = sync.Pool{New: func() any { return new(termRoom) }}
 func (t *Terms) Has(key, clustering []byte, v row.View, now int64) bool {
 	room := termRooms.Get().(*termRoom)
 	defer termRooms.Put(room)
+	defer buffers.Spoil(room[:])
 	term := t.Index.termAt(room[:], key, clustering, v, now)
 	if term == nil || t.Parts == nil {
 		return term != nil && t.has(term)

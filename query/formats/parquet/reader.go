@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -131,6 +133,7 @@ func (r *Reader) Skip(column int) { r.skipped[column] = true }
 // Next returns the next row, or io.EOF. A nil value is null. The values hold until the next call.
 func (r *Reader) Next() ([][]byte, error) {
 	if r.err == nil {
+		buffers.Spoil(slices.Clip(r.row))
 		r.err = r.next()
 	}
 	if r.err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 const (
@@ -204,6 +205,7 @@ func (c *connection) serve(s *Server) (panicked error) {
 		if c.send(r.Method != http.MethodHead) != nil {
 			return nil
 		}
+		buffers.Spoil(c.spare[:])
 		c.client.Done()
 		s.limit.Mark(c.Conn, true)
 		c.busy.Store(false)

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/ingest"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -215,6 +216,7 @@ func (s *Server) takeLines(w http.ResponseWriter, r *http.Request) *Problem {
 	defer points.Close()
 	body := linesBuffers.Get().(*bytes.Buffer)
 	defer func() {
+		buffers.Spoil(body.Bytes())
 		if body.Reset(); body.Cap() <= maxPooledLines {
 			linesBuffers.Put(body)
 		}

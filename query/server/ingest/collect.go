@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -32,8 +33,8 @@ const (
 // maxPooledBytes is the largest request whose buffers are used again.
 var maxPooledBytes = sizes.Vary("ingest.maxPooledBytes", 32<<20, 4<<10)
 
-// buffers is what a request collects. Its parts refer to each other by index.
-type buffers struct {
+// collected is what a request collects. Its parts refer to each other by index.
+type collected struct {
 	series  []seriesState
 	points  []point
 	values  []uint64      // of a string: its start in text, and its length in the low half
@@ -46,10 +47,11 @@ type buffers struct {
 	encoded []byte
 }
 
-func (b *buffers) reset() {
+func (b *collected) reset() {
 	b.byToken.reset()
 	clear(b.tags[:cap(b.tags)])
-	b.series, b.points, b.values, b.text = b.series[:0], b.points[:0], b.values[:0], b.text[:0]
+	b.series, b.points, b.values, b.text = b.series[:0], b.points[:0], buffers.Reuse(b.values), buffers.Reuse(b.text)
+	b.scratch, b.encoded = buffers.Reuse(b.scratch), buffers.Reuse(b.encoded)
 }
 
 // Series is a series of one table in one request.

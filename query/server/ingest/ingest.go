@@ -72,7 +72,7 @@ type Service struct {
 	now      func() time.Time
 	active   activeSeries
 	changing chan struct{} // held while a request changes the schema
-	buffers  sync.Pool     // of *buffers
+	buffers  sync.Pool     // of *collected
 	sharers  sync.Map      // the first Target.Sharer that has written to each keyspace
 
 	written, rejected atomic.Int64 // points
@@ -108,7 +108,7 @@ type Target struct {
 //
 // An error of Table, Series or Add is about one point, unless it is Fatal. The caller passes it to Reject and goes on.
 type Writer struct {
-	*buffers
+	*collected
 	service *Service
 	ctx     context.Context
 	session *query.Session
@@ -143,8 +143,8 @@ func (s *Service) Begin(ctx context.Context, session *query.Session, target Targ
 	w := &Writer{service: s, ctx: ctx, session: session, target: target, now: s.now(), byName: map[string]*Table{}}
 	w.meter = budget.NewMeter(ctx, s.engine.Memory())
 	w.meter.Watch(ctx)
-	if w.buffers, _ = s.buffers.Get().(*buffers); w.buffers == nil {
-		w.buffers = new(buffers)
+	if w.collected, _ = s.buffers.Get().(*collected); w.collected == nil {
+		w.collected = new(collected)
 	}
 	return w, nil
 }
@@ -167,10 +167,10 @@ func (w *Writer) Close() {
 	}
 	if w.meter.Used() <= maxPooledBytes {
 		w.reset()
-		w.service.buffers.Put(w.buffers)
+		w.service.buffers.Put(w.collected)
 	}
 	w.meter.Reset()
-	w.buffers = nil
+	w.collected = nil
 }
 
 // Reject counts points that are not written. A reason that has been given before is not repeated.

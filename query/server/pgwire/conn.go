@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sqlsession"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -45,6 +47,8 @@ type conn struct {
 
 	statements map[string]*statement
 	portals    portals
+
+	received pgproto3.FrontendMessage // the last one; see Receive
 
 	// unseen is the newest statement, until the client gets a description, a result or ReadyForQuery.
 	unseen *statement
@@ -164,6 +168,32 @@ func (c *conn) status() byte {
 		return 'T'
 	}
 	return 'I'
+}
+
+// Receive reads the client's next message. Its byte slices are in the connection's buffer, and valid until the next call.
+func (c *conn) Receive() (_ pgproto3.FrontendMessage, err error) {
+	if buffers.Spoiling() {
+		spoilMessage(c.received)
+	}
+	c.received, err = c.Backend.Receive()
+	return c.received, err
+}
+
+func spoilMessage(m pgproto3.FrontendMessage) {
+	var lent [][]byte
+	switch m := m.(type) {
+	case *pgproto3.Bind:
+		lent = m.Parameters
+	case *pgproto3.CopyData:
+		lent = [][]byte{m.Data}
+	case *pgproto3.SASLInitialResponse:
+		lent = [][]byte{m.Data}
+	case *pgproto3.SASLResponse:
+		lent = [][]byte{m.Data}
+	}
+	for _, b := range lent {
+		buffers.Spoil(slices.Clip(b))
+	}
 }
 
 // idleStates has the SQLSTATEs of the timeouts of an idle connection.

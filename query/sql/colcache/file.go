@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -130,6 +131,7 @@ func writeBlockFile(fs disk.FS, name string, header []byte, columns []Column) er
 		all.Write(c.Data)
 	}
 	_, err = f.Write(all.Bytes())
+	buffers.Spoil(all.Bytes())
 	startWriteback(f.Fd())
 	return errors.Join(err, f.Close())
 }

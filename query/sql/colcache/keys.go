@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 )
@@ -40,7 +41,9 @@ type KeysWriter struct {
 }
 
 // Reset drops the rows, and keeps their memory. What Bytes has returned stays valid.
-func (w *KeysWriter) Reset() { *w = KeysWriter{entries: w.entries[:0], groups: w.groups[:0]} }
+func (w *KeysWriter) Reset() {
+	*w = KeysWriter{entries: buffers.Reuse(w.entries), groups: buffers.Reuse(w.groups)}
+}
 
 // Add appends a row, whose key is above all others.
 func (w *KeysWriter) Add(key []byte, until int64) {

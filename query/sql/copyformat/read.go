@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -48,6 +49,7 @@ func NewReader(o *Options, in io.Reader, reserve func(bytes int) error) *Reader 
 
 // Next returns a field for each column, nil for NULL, or io.EOF after the last row. They are valid until the next call.
 func (r *Reader) Next() ([][]byte, error) {
+	buffers.Spoil(slices.Clip(r.row))
 	if !r.begun {
 		r.begun = true
 		if err := r.header(); err != nil {

@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -77,6 +79,7 @@ func (pages pageSource) walk(ctx context.Context, spec storeapi.ReadSpec, take f
 			pace.Wait(read)
 		}
 		spec.After = take(*buf).Clone()
+		buffers.Spoil(slices.Clip(*buf))
 	}
 	if cap(*buf) <= maxPooledPage {
 		pageBuffers.Put(buf)

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -446,6 +447,7 @@ func (s *slabs) copy(b []byte) []byte {
 // release is optional. REQUIRES: no copy is used any more.
 func (s *slabs) release() {
 	for _, old := range s.all {
+		buffers.Spoil(old[:])
 		spareSlabs.Put(old)
 	}
 	*s = slabs{}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
@@ -41,6 +42,7 @@ func (l *intLists) take(n int) []int64 {
 
 func (l *intLists) release() {
 	for _, list := range l.lent {
+		buffers.Spoil(list[:])
 		freeIntLists.Put(list)
 	}
 	l.lent = l.lent[:0]

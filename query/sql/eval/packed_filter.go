@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
@@ -58,6 +59,7 @@ func (k PackedRows) eachPassing(x *Run, where []*Expr, sieves []Sieve, yield fun
 	// The rows that the tests leave of several steps are unpacked together.
 	room, n := rowLists.Get().(*rowList), 0
 	defer rowLists.Put(room)
+	defer buffers.Spoil(room[:])
 	for at := k.From; at < k.To; {
 		x.Checkpoint()
 		step := min(x.StepRows(), k.To-at)

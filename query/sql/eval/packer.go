@@ -6,6 +6,7 @@ import (
 	"sync"
 	"unsafe"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/colcodec"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -65,6 +66,10 @@ func (p *Packer) Release() {
 	bytes := 0
 	for _, c := range p.columns[:cap(p.columns)] {
 		bytes += cap(c.nulls) + 8*(cap(c.ints)+cap(c.scales)+cap(c.floats)) + cap(c.text)
+		buffers.Spoil(c.ints)
+		buffers.Spoil(c.scales)
+		buffers.Spoil(c.floats)
+		buffers.Spoil(c.text)
 	}
 	if bytes <= maxPooledPacker {
 		packers.Put(p)

@@ -117,7 +117,7 @@ type runs struct {
 // Rows implements Node.
 func (g *pointGroups) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	m := pointMemories.Get().(*pointMemory)
-	defer pointMemories.Put(m)
+	defer m.release()
 	o := g.points.outline(x, m, g.fields)
 	r, wanted := g.runsOf(x, m, o), true
 	if len(r.rows) > 0 {

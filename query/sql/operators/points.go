@@ -53,6 +53,11 @@ type pointMemory struct {
 
 var pointMemories = sync.Pool{New: func() any { return new(pointMemory) }}
 
+func (m *pointMemory) release() {
+	m.chunk.Forget()
+	pointMemories.Put(m)
+}
+
 // Shape implements Node.
 func (p *Points) Shape() Shape {
 	makes := p.Constants.Or(p.Further).Or(eval.ColumnsOf(p.Time))
@@ -65,7 +70,7 @@ func (p *Points) Shape() Shape {
 // Rows implements Node.
 func (p *Points) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	m := pointMemories.Get().(*pointMemory)
-	defer pointMemories.Put(m)
+	defer m.release()
 	o := p.outline(x, m, nil)
 	p.give(x, &m.chunk, o.partsOf(o.spans), o.perRow, need, yield)
 }

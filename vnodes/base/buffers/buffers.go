@@ -1,5 +1,6 @@
 // Package buffers reuses the memory of large rows and messages. At 100 MB/s, one fresh copy of each would start a garbage
-// collection twice a second. It imports nothing of nodedb. Start reading at Get.
+// collection twice a second. It also lets tests find code that keeps a borrowed slice: see Spoil. It imports nothing of
+// nodedb. Start reading at Get.
 package buffers
 
 import (
@@ -44,7 +45,7 @@ func Get(size int) []byte {
 // Put offers a buffer for reuse; calling it is optional. Nothing may use the buffer's memory afterwards.
 func Put(b []byte) {
 	if class, ok := slices.BinarySearch(sizes, cap(b)); ok {
-		pools[class].Put(new(b[:0]))
+		pools[class].Put(new(Reuse(b)))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -28,16 +29,39 @@ func Spoiling() bool { return spoiling }
 
 // Spoil marks the moment at which the owner of a buffer is done with its contents, and may use the memory again. In
 // tests it overwrites all of b's capacity, so that code which has kept a part of b fails at once, and not only when the
-// next use happens to come in time.
-func Spoil[E ~byte | ~int32 | ~uint32 | ~int64 | ~uint64 | ~int | ~float32 | ~float64](b []E) {
+// next use happens to come in time. Clip a slice whose capacity reaches into bytes that are still in use.
+func Spoil[E any](b []E) {
 	if spoiling {
-		fill(b[:cap(b)], spoiled)
+		fill(b[:cap(b)])
 	}
 }
 
-func fill[E any](b []E, value E) {
+// Reuse is b[:0] for a buffer whose contents nobody may look at any more. It spoils them.
+func Reuse[E any](b []E) []E {
+	Spoil(b)
+	return b[:0]
+}
+
+// Return spoils a buffer, and puts it into its pool.
+func Return(pool *sync.Pool, b *[]byte) {
+	Spoil(*b)
+	pool.Put(b)
+}
+
+func fill[E any](b []E) {
 	if len(b) == 0 {
 		return
+	}
+	var value E // of other types, the zero value
+	switch v := any(&value).(type) {
+	case *byte:
+		*v = spoiled
+	case *int32:
+		*v = spoiled
+	case *int64:
+		*v = spoiled
+	case *uint64:
+		*v = spoiled
 	}
 	b[0] = value
 	for done := 1; done < len(b); done *= 2 {

@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
 // cursor reads one run.
@@ -25,6 +27,7 @@ type cursor struct {
 
 // advance moves a cursor to its next record. It returns io.EOF after the last.
 func (s *Sorter) advance(c *cursor) error {
+	buffers.Spoil(slices.Clip(c.record))
 	if len(c.entries) > 0 {
 		e := c.entries[0]
 		c.key, c.record, c.entries = e.key, s.records[e.start:e.end], c.entries[1:]

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -175,7 +176,7 @@ func (s *Sorter) spill() bool {
 		s.written, largest = s.written+int64(len(data)), max(largest, len(data))
 	}
 	s.runs, s.mergeBytes = append(s.runs, run), s.mergeBytes+largest
-	s.records, s.entries = s.records[:0], s.entries[:0]
+	s.records, s.entries = buffers.Reuse(s.records), s.entries[:0]
 	return true
 }
 
@@ -214,7 +215,7 @@ func (s *Sorter) empty() {
 	if s.file != nil {
 		_ = s.file.Close() // Nothing in it is needed any more.
 	}
-	s.records, s.entries = s.records[:0], s.entries[:0]
+	s.records, s.entries = buffers.Reuse(s.records), s.entries[:0]
 	s.file, s.written, s.runs, s.mergeBytes, s.merging = nil, 0, nil, 0, nil
 }
 

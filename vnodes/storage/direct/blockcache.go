@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -54,7 +55,10 @@ func (c *blockCache) init(from *pebble.Cache, bytes int64) {
 	c.shards = make([]blockShard, min(max(1, bytes/minShardBytes), maxShards))
 	each := bytes / int64(len(c.shards))
 	for i := range c.shards {
-		c.shards[i].init(func() int64 { return each }, func(e *entry[cachedBlock]) { c.spare.Put(e) })
+		c.shards[i].init(func() int64 { return each }, func(e *entry[cachedBlock]) {
+			buffers.Spoil(e.value.data)
+			c.spare.Put(e)
+		})
 		c.shards[i].memory.from = from
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -161,7 +162,7 @@ func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 	l.keys[1].key = key
 	ok := d.search(list, l.keys[1:], l)
 	merged := l.keys[1].end()
-	d.lookups.Put(l)
+	d.release(l)
 	if !ok {
 		return d.askPebble(list, key)
 	}
@@ -170,6 +171,13 @@ func (d *Reader) Get(key []byte) ([]byte, io.Closer, error) {
 		return nil, nil, pebble.ErrNotFound
 	}
 	return merged.Finish(true)
+}
+
+func (d *Reader) release(l *lookup) {
+	l.spoil()
+	l.values.spoil()
+	buffers.Spoil(slices.Clip(l.window.bytes))
+	d.lookups.Put(l)
 }
 
 // GetWithHeader returns the entries of a row and of its partition's header, from one state of the store. Each is nil if
@@ -181,7 +189,7 @@ func (d *Reader) GetWithHeader(headerKey, rowKey []byte, headerBytes int) (heade
 		l.keys[0].key, l.keys[0].header, l.keys[0].room, l.keys[1].key = headerKey, true, headerBytes, rowKey
 		ok = d.search(list, l.keys[:], l)
 		header, row = l.keys[0].end(), l.keys[1].end()
-		d.lookups.Put(l)
+		d.release(l)
 	}
 	if !ok {
 		d.refresh(list)

@@ -112,6 +112,7 @@ func (f *Fetcher) leaveBlock() {
 // Close ends the use of the Fetcher and of its last value.
 func (f *Fetcher) Close() {
 	f.leaveBlock()
+	f.buffers.spoil()
 	if max(cap(f.buffers.stored), cap(f.buffers.plain)) <= maxDirectBlock {
 		f.d.fetchers.Put(f)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -330,6 +331,12 @@ type blockBuffers struct {
 	sums          block.Checksummer
 	zstd          *zstd.Decoder // Pebble makes a new one for each block
 	cost          *ReadCost     // nil: reads are not timed
+}
+
+// spoil says that nobody looks at the last block any more.
+func (b *blockBuffers) spoil() {
+	buffers.Spoil(slices.Clip(b.stored))
+	buffers.Spoil(slices.Clip(b.plain))
 }
 
 // readBlock returns a block of at most so many bytes, checked and decompressed. It is valid until the next call.

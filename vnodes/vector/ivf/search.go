@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/bits"
 
+	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 	"github.com/nodedb/nodedb/vnodes/vector/vecmath"
 )
@@ -51,7 +52,11 @@ func (m *Model) search() *Search {
 }
 
 // Release ends the use of a search.
-func (s *Search) Release() { s.m.searches.Put(s) }
+func (s *Search) Release() {
+	buffers.Spoil(s.tables)
+	buffers.Spoil(s.products)
+	s.m.searches.Put(s)
+}
 
 // NewSearch begins a search for the best keep entries, for a vector of big-endian floats. It returns nil for a vector
 // that the model can't compare.
