@@ -63,3 +63,77 @@ func TestSlowReadsGiveShortPages(t *testing.T) {
 		}
 	})
 }
+
+// A page that ends behind the only row of a partition goes on with that partition, whose row is still owed.
+func TestDistinctOverShortPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quick, n, s := smallTable(t)
+		for k := range 30 {
+			must(t, quick, s, fmt.Sprintf("INSERT INTO t (k, c) VALUES (%d, 1)", k))
+		}
+		const text = "SELECT DISTINCT k FROM t"
+		want := pagesOf(t, quick, s, text, 100)
+		n.mu.workLimit = 1
+		got := pagesOf(t, NewEngine(laggingNode{n, 200 * time.Millisecond}, plainOptions()), s, text, 100)
+		if len(got) < 2 || !slices.Equal(slices.Concat(got...), slices.Concat(want...)) {
+			t.Errorf("got the pages %v, want several with the rows %v", got, want)
+		}
+	})
+}
+
+// pagesOf returns the rows of each page of a result.
+func pagesOf(t *testing.T, e *Engine, s *Session, text string, size int) (pages [][]string) {
+	var counts []int
+	rows := ask(t, func(text string, p *Params) (*Result, error) {
+		res, err := e.Query(t.Context(), s, text, p)
+		if err == nil {
+			counts = append(counts, res.RowCount)
+		}
+		return res, err
+	}, text, size)
+	for _, n := range counts {
+		pages, rows = append(pages, rows[:n]), rows[n:]
+	}
+	return pages
+}
+
+func TestQuickQueriesFillTheirPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, n, s := smallTable(t)
+		var keys []string
+		for k := range 12 {
+			keys = append(keys, fmt.Sprint(k))
+			for c := range 40 {
+				insert := fmt.Sprintf("INSERT INTO t (k, c, v) VALUES (%d, %d, '%d')", k, c, c)
+				if c < 15 {
+					insert += " USING TTL 1"
+				}
+				must(t, e, s, insert)
+				if c >= 15 && c < 30 {
+					must(t, e, s, fmt.Sprintf("DELETE FROM t WHERE k = %d AND c = %d", k, c))
+				}
+			}
+		}
+		n.seconds.Add(2)
+		in := "k IN (" + strings.Join(keys, ", ") + ")"
+		for _, text := range []string{
+			"SELECT c FROM t WHERE k = 1",
+			"SELECT c FROM t WHERE k = 1 AND v = '39' LIMIT 1 ALLOW FILTERING",
+			"SELECT c FROM t WHERE k = 1 AND v = '30' ORDER BY c DESC ALLOW FILTERING",
+			"SELECT k FROM t WHERE v = '39' ALLOW FILTERING",
+			"SELECT k FROM t WHERE v = 'none' ALLOW FILTERING",
+			"SELECT k FROM t WHERE " + in + " AND v = '39' ALLOW FILTERING",
+			"SELECT DISTINCT k FROM t",
+			"SELECT k, c FROM t PER PARTITION LIMIT 1",
+			"SELECT k, count(*) FROM t GROUP BY k",
+			"SELECT k, c, max(v) FROM t WHERE " + in + " GROUP BY k, c",
+		} {
+			n.mu.workLimit = 0
+			want := pagesOf(t, e, s, text, 5)
+			n.mu.workLimit = 1 // each row takes a read of its own
+			if got := pagesOf(t, e, s, text, 5); !slices.EqualFunc(got, want, slices.Equal) {
+				t.Errorf("%s: got the pages %v, want %v", text, got, want)
+			}
+		}
+	})
+}

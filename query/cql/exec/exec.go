@@ -37,14 +37,10 @@ const (
 	MaxResult = limits.Result
 	// MaxPage bounds the rows of one page, in bytes: a page that reaches it ends early.
 	MaxPage = 8 << 20
-	// MaxReads bounds how many whole reads one page of a SELECT makes before it ends short, or empty: 800,000 deleted or filtered rows, a fifth of a second of
-	// one core.
-	MaxReads = 8
-	// wholeRead is what a read gives at most, in bytes; leastRead is what one that gives nothing counts as.
+	// wholeRead is what a read gives at most, in bytes.
 	wholeRead = 1 << 20
-	leastRead = 4 << 10
-	// maxPageTime bounds what many short reads take together: a page that has taken so long ends short, too.
-	maxPageTime = 2 * time.Second
+	// maxPageTime ends a page that has taken so long, even an empty one. The Java driver waits for 2 seconds by default.
+	maxPageTime = 1500 * time.Millisecond
 	// MaxAhead is how far ahead of this node's clock a client's own timestamp may lie.
 	MaxAhead = 24 * time.Hour
 	// MaxMutation bounds one statement's mutation of one partition, in bytes.

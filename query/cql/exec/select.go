@@ -154,7 +154,6 @@ type walk struct {
 	room   *room        // where the page lies; nil: in memory of its own
 	arena  []byte
 	reads  int
-	spent  int       // on these reads, in bytes
 	begun  time.Time // of the client's page; a read by key calls the clock only if it needs more reads
 
 	first     firstPage // of the next partition
@@ -406,7 +405,7 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if w.o.count == before && len(stop.Key) > 0 && !w.endsSpan(stop) {
 		w.emptyReads++
 	}
-	if w.spend(len(page), stop); w.exhausted() {
+	if w.exhausted() {
 		w.pause(w.placeAt(stop))
 		return true, true, nil
 	}
@@ -420,15 +419,6 @@ func (w *walk) placeAt(stop *row.Position) place {
 		return place{Position: *stop}
 	}
 	return place{*stop, w.sawRow, w.o.emitted}
-}
-
-// spend counts a read. One that ends where a range's owners change has read what there is, which may be nothing: with many tokens there are hundreds of them.
-func (w *walk) spend(page int, stop *row.Position) {
-	if len(stop.Key) > 0 || w.sel.Counts {
-		w.spent += wholeRead
-		return
-	}
-	w.spent += page + leastRead
 }
 
 // shape gives a read its limits: replicas stop early only where each live row of theirs is a row of the result.

@@ -22,7 +22,7 @@ func HalfSpent(ctx context.Context, begun time.Time) bool {
 	return limited && time.Until(deadline) < time.Since(begun)
 }
 
-// exhausted reports whether a paged SELECT has read so much that its page ends short rather than late. A page can't end
+// exhausted reports whether a paged SELECT has run out of time or memory, so that its page ends short. A page can't end
 // inside a group, so the open group of a late page becomes its last.
 func (w *walk) exhausted() bool {
 	if w.o.wanted < 0 {
@@ -32,7 +32,7 @@ func (w *walk) exhausted() bool {
 	if late && w.o.open {
 		w.o.wanted = min(w.o.wanted, w.o.count+1)
 	}
-	return (late || w.spent >= MaxReads*wholeRead || w.crowds()) && !w.o.open
+	return (late || w.crowds()) && !w.o.open
 }
 
 // pausesBefore ends a late page between two partitions of an IN.

@@ -29,7 +29,7 @@ var (
 	// compressed, written and opened in one step each, and requests wait for that step.
 	hurriedBytes = sizes.Vary("distributed.hurriedBytes", 512<<10, 64)
 	// maxFullReads bounds the reads for a block that end at the store's limits of bytes and work.
-	maxFullReads = sizes.Vary("distributed.maxFullReads", 4*exec.MaxReads, 1)
+	maxFullReads = sizes.Vary("distributed.maxFullReads", 32, 1)
 )
 
 // maxFillTime ends a block on a slow disk.
