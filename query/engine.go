@@ -336,14 +336,14 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 	if p.Sampled, p.Drawn = e.draw(s, p), true; p.Sampled {
 		return false
 	}
-	planned, err := e.lookup(id)
+	planned, err := e.lookup(s, id)
 	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
 		return false // it is told of when it has ended
 	}
 	if err != nil || len(planned.Timeouts) > 0 {
 		return false
 	}
-	p.Identity, p.Operation = s.Identity, operationOf(planned)
+	p.Identity, p.Operation, p.FixedColumns = s.Identity, operationOf(planned), s.FixedColumns
 	if answer := done; len(planned.Warnings) > 0 {
 		done = func(res *Result, err error) {
 			dropRepeatedWarnings(res, p, planned)
@@ -360,7 +360,13 @@ func (e *Engine) Execute(ctx context.Context, s *Session, id [16]byte, p *Params
 	if err != nil {
 		return nil, err
 	}
-	return e.runForClient(ctx, s, planned, p)
+	p.FixedColumns = s.FixedColumns
+	res, err := e.runForClient(ctx, s, planned, p)
+	if err == nil && s.FixedColumns && !decodes(planned, res) {
+		e.Abandon(res.PageState)
+		return nil, exec.ErrColumnsChanged
+	}
+	return res, err
 }
 
 // runForClient runs a statement, and leaves out the warnings that the client's connection has had.
@@ -378,26 +384,29 @@ func dropRepeatedWarnings(res *Result, p *Params, plans ...*plan.Plan) {
 }
 
 // lookupFor is lookup for a client, which prepares the statement again after UNPREPARED. That is also how gocql learns
-// the new types of bind parameters. A driver that then repeats the old id gets an error, or it would never stop.
+// new columns and types. A driver that then repeats the old id gets an error, or it would never stop.
 func (e *Engine) lookupFor(s *Session, id [16]byte) (*plan.Plan, error) {
-	p, err := e.lookup(id)
+	p, err := e.lookup(s, id)
 	if err != nil && e.peers != nil && s.Login.Check() == nil {
 		if err := e.peers.adopt(keyOf(id)); err != nil {
 			return nil, err
 		}
-		p, err = e.lookup(id)
+		p, err = e.lookup(s, id)
 	}
 	answered, ok := errors.AsType[*wire.Error](err)
 	if retyped := answered == wire.ErrRetyped; retyped || ok && answered.Code == wire.CodeUnprepared {
-		if insists := e.missed.add(s.Client, id, retyped); retyped && !insists {
+		if insists := e.missed.add(s, id, retyped); retyped && !insists {
 			return nil, &wire.Error{Code: wire.CodeUnprepared, Message: answered.Message, ID: id}
+		}
+		if retyped && s.FixedColumns {
+			return nil, errOtherColumns
 		}
 	}
 	return p, err
 }
 
-// lookup finds a prepared statement's plan. It returns wire.ErrRetyped if the id is for other types of values.
-func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
+// lookup finds a prepared statement's plan. It returns wire.ErrRetyped if the id is for other types or columns.
+func (e *Engine) lookup(s *Session, id [16]byte) (*plan.Plan, error) {
 	st, ok := e.prepared.get(keyOf(id))
 	if !ok || st.textOnly {
 		err := wire.Errorf(wire.CodeUnprepared, "Prepared query with ID %x not found (either the query was not prepared on this host, "+
@@ -409,7 +418,7 @@ func (e *Engine) lookup(id [16]byte) (*plan.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !e.fits(id, st, planned) {
+	if !e.fits(s, id, st, planned) {
 		return nil, wire.ErrRetyped
 	}
 	return planned.Plan, nil
@@ -425,7 +434,7 @@ func (e *Engine) currentPlan(st *statement) (*signedPlan, error) {
 	if planned.Valid(now) {
 		fresh := *planned.Plan
 		fresh.Catalog = now.Catalog
-		planned = &signedPlan{&fresh, planned.signature}
+		planned = &signedPlan{&fresh, planned.signature, planned.columns}
 		st.plan.Store(planned)
 		return planned, nil
 	}
@@ -441,7 +450,7 @@ func (e *Engine) currentPlan(st *statement) (*signedPlan, error) {
 // Describe gives a prepared statement's description as it is now: after its table changed, another one than Prepare
 // gave.
 func (e *Engine) Describe(id [16]byte) (*Prepared, error) {
-	planned, err := e.lookup(id)
+	planned, err := e.lookup(&Session{}, id)
 	if err != nil {
 		return nil, err
 	}

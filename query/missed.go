@@ -27,7 +27,7 @@ type miss struct {
 	at       time.Time
 	used     bool // no connection can take it
 	private  bool // only its own connection can take it
-	replaced bool // the client has prepared the statement since, and got another id
+	replaced int  // how often the client has prepared the statement since, and got another id
 }
 
 const (
@@ -57,21 +57,28 @@ func (m *missed) queue(client string, statement statementKey) iter.Seq[*miss] {
 }
 
 // add records a miss. It reports whether the connection has kept an id for other types although it was given another.
-func (m *missed) add(client string, id [16]byte, retyped bool) (insists bool) {
+func (m *missed) add(s *Session, id [16]byte, retyped bool) (insists bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	client, replaced, allowed := s.Client, 0, 0
+	if s.FixedColumns { // gocql takes the new id, but its other goroutines may have read the old one before
+		allowed = 1
+	}
 	if retyped {
 		for one := range m.queue(client, keyOf(id)) {
 			if one.id == id && one.client == client {
-				insists = one.replaced
+				replaced = one.replaced
 			}
 		}
+	}
+	if insists = replaced > allowed; insists {
+		replaced = 0
 	}
 	if m.recent == nil || m.count >= maxMissed {
 		m.recent, m.older, m.count = map[missKey][]*miss{}, m.recent, 0
 	}
 	key := missKey{machineOf(client), keyOf(id)}
-	m.recent[key] = append(m.recent[key], &miss{client: client, id: id, at: time.Now(), used: insists})
+	m.recent[key] = append(m.recent[key], &miss{client: client, id: id, at: time.Now(), used: insists, replaced: replaced})
 	m.count++
 	return insists
 }
@@ -106,7 +113,7 @@ func (m *missed) replace(wanted *miss) {
 	defer m.mu.Unlock()
 	for one := range m.queue(wanted.client, keyOf(wanted.id)) {
 		if one.id == wanted.id && one.client == wanted.client {
-			one.replaced = true
+			one.replaced++
 		}
 	}
 }

@@ -17,6 +17,8 @@ import (
 //
 // The plain id is a hash of the text (idIn). It is used without bind parameters, and before feature.SchemaMarks.
 // Drivers keep ids across upgrades, so none of this may change.
+//
+// For a session with FixedColumns, the last 5 bytes are also XORed with a hash of the columns (signedPlan.toggle).
 type (
 	statementKey [10]byte
 	signature    [6]byte
@@ -101,16 +103,57 @@ func grownFrom(markers []ColumnSpec, old signature) bool {
 	return search(nil, 255)
 }
 
+// errOtherColumns is wire.ErrRetyped for a session with FixedColumns.
+var errOtherColumns = wire.Errorf(wire.CodeInvalid, "a schema change has changed the columns or bind parameters of the "+
+	"statement since it was prepared: prepare it again")
+
 // signedPlan is a plan with the signature of its bind parameters.
 type signedPlan struct {
 	*plan.Plan
 	signature signature
+	columns   uint64 // hashColumns of its result, plus that of its bind parameters if they have user types
 }
 
-func sign(p *plan.Plan) *signedPlan { return &signedPlan{p, shapeOf(p.Markers, nil).signature()} }
+func sign(p *plan.Plan) *signedPlan {
+	markers := shapeOf(p.Markers, nil)
+	signed := &signedPlan{p, markers.signature(), hashColumns(p.Columns)}
+	if len(markers.fields) > 0 { // the signature lacks the names of their fields
+		signed.columns += hashColumns(p.Markers)
+	}
+	return signed
+}
 
-// fits reports whether a statement's plan can read the values of a client that has an id.
-func (e *Engine) fits(id [16]byte, st *statement, p *signedPlan) bool {
+// hashColumns hashes the names and types of columns as a driver sees them. It returns 0 if there are none.
+func hashColumns(specs []ColumnSpec) uint64 {
+	if len(specs) == 0 {
+		return 0
+	}
+	columns := make([]wire.Column, len(specs))
+	for i, c := range specs {
+		columns[i] = wire.Column{Name: c.Name, Type: c.Type}
+	}
+	return xxhash.Sum64(wire.EncodeMetadata(columns, wire.V4).Bytes())
+}
+
+// toggle turns a statement's id into the id that a session has for this plan, and back. An id that the session got for
+// other columns turns into one that fits nothing.
+func (p *signedPlan) toggle(s *Session, id [16]byte) [16]byte {
+	if s.FixedColumns {
+		const hashBits = 1<<40 - 1
+		binary.BigEndian.PutUint64(id[8:], binary.BigEndian.Uint64(id[8:])^p.columns&hashBits)
+	}
+	return id
+}
+
+// decodes reports whether a client with FixedColumns can decode a result of a prepared plan. A SQL statement may be
+// planned again while it runs, and its later pages have the columns of the first. An LWT is prepared without columns.
+func decodes(prepared *plan.Plan, res *Result) bool {
+	return !res.SQL || len(prepared.Columns) == 0 || hashColumns(res.Columns) == hashColumns(prepared.Columns)
+}
+
+// fits reports whether a statement's plan has the types that a session was told together with an id.
+func (e *Engine) fits(s *Session, id [16]byte, st *statement, p *signedPlan) bool {
+	id = p.toggle(s, id)
 	sig, plain := signature(id[len(statementKey{}):]), id == st.plainID
 	if plain {
 		sig = st.plainSignature
@@ -139,10 +182,10 @@ func (e *Engine) identify(s *Session, st *statement) [16]byte {
 		}
 	}
 	if wanted != nil {
-		if e.fits(wanted.id, st, p) {
+		if e.fits(s, wanted.id, st, p) {
 			return wanted.id
 		}
 		e.missed.replace(wanted)
 	}
-	return id
+	return p.toggle(s, id)
 }

@@ -63,6 +63,8 @@ type Session struct {
 
 	Language dialect.Language // which engine answers a SELECT
 	Direct   bool             // a client without a Connection is dialect.Direct, and no driver
+	// FixedColumns says that the client decodes rows by the columns that PREPARE returned, whatever a result says.
+	FixedColumns bool
 
 	Settings    *settings.Session // of a Connection; nil: the defaults
 	Transaction *Transaction      // likewise; nil: each statement stands alone

@@ -74,6 +74,8 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
+	// FixedColumns is that of the client's session. The engine sets it.
+	FixedColumns bool
 	// Warned belongs to the client's connection. If it is nil, each execution gives all warnings.
 	Warned *plan.Warned
 	// Keys lets a SELECT that is part of an SQL query skip the series that the query has no use for.

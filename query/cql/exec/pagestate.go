@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // pageState is where a SELECT goes on. Its bytes are opaque to clients and good on any node:
@@ -21,7 +22,7 @@ import (
 //	left       rows that LIMIT still allows; without one, which table it is (tableMark), or 0 from older nodes, who look at neither
 //	emitted    rows of the position's partition given so far, for PER PARTITION LIMIT
 //	as of      the time of AS OF SYSTEM TIME, which may be relative to the first page
-//	since      the start of FOR SYSTEM_TIME's period, which ends at as of
+//	since      the start of FOR SYSTEM_TIME's period, which ends at as of. Without as of, it is a columnsMark, which older nodes skip
 //	mark       plan.Select.Mark: which table and columns the statement's names meant
 //	checksum   CRC-32C of all before it
 const pageVersion = 1
@@ -44,10 +45,34 @@ type pageState struct {
 	left      int    // -1: no limit
 	table     uint32 // tableMark, where there is no limit
 	mark      uint32 // 0: none
+	columns   columnsMark
 	emitted   int
 	past      plan.Period
 	position  row.Position
 }
+
+// columnsMark identifies the columns of a page for a client with Params.FixedColumns. 0 means none.
+//
+//	| number of values in a row, u32 | hash of the names, u32 |
+type columnsMark uint64
+
+func columnsMarkOf(columns []plan.ColumnSpec) columnsMark {
+	var names []byte
+	values := 0
+	for _, c := range columns {
+		names = append(append(names, c.Name...), 0)
+		if c.Type.Kind == types.Tuple { // gocql returns each element as a value
+			values += len(c.Type.Elems)
+		} else {
+			values++
+		}
+	}
+	return columnsMark(values)<<32 | columnsMark(crc32.Checksum(names, castagnoli))
+}
+
+// shiftsTo reports whether the next page has as many values in a row, but of other columns. gocql's SliceMap and MapScan
+// would return them under the earlier names. The driver itself refuses another number of values.
+func (m columnsMark) shiftsTo(next columnsMark) bool { return m>>32 == next>>32 && m != next }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -64,7 +89,11 @@ func (s *pageState) append(dst []byte) []byte {
 	if s.past.To != 0 {
 		flags |= pageAsOf
 	}
-	if s.past.From != 0 {
+	since := s.past.From
+	if s.past.To == 0 {
+		since = int64(s.columns)
+	}
+	if since != 0 {
 		flags |= pageSince
 	}
 	if s.mark != 0 {
@@ -77,7 +106,7 @@ func (s *pageState) append(dst []byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, left)
 	dst = binary.AppendUvarint(dst, uint64(s.emitted))
-	for _, at := range [...]int64{s.past.To, s.past.From} {
+	for _, at := range [...]int64{s.past.To, since} {
 		if at != 0 {
 			dst = binary.BigEndian.AppendUint64(dst, uint64(at))
 		}
@@ -131,6 +160,9 @@ func decodePageState(b []byte) (*pageState, error) {
 	}
 	if flags&pageSince != 0 && len(rest) >= 8 {
 		s.past.From, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
+	}
+	if s.past.To == 0 {
+		s.columns, s.past.From = columnsMark(s.past.From), 0
 	}
 	if flags&pageMarked != 0 && len(rest) >= 4 {
 		s.mark, rest = binary.BigEndian.Uint32(rest), rest[4:]

@@ -97,6 +97,9 @@ func (w *walk) open(r *request, sel *plan.Select) error {
 		if state.mark != 0 && sel.Mark != 0 && state.mark != sel.Mark && r.owns(state.statement) {
 			return ErrColumnsChanged
 		}
+		if state.columns != 0 && state.columns.shiftsTo(columnsMarkOf(r.plan.Columns)) && r.owns(state.statement) {
+			return ErrColumnsChanged
+		}
 		w.resume(state)
 	}
 	return nil
@@ -114,6 +117,9 @@ func (w *walk) result(res *Result) {
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
 		if r.x.Has(feature.SchemaMarks) {
 			w.next.mark = w.sel.Mark
+		}
+		if r.params.FixedColumns {
+			w.next.columns = columnsMarkOf(r.plan.Columns)
 		}
 		res.PageState = w.next.append(nil)
 	}

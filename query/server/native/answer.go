@@ -164,7 +164,7 @@ func (c *conn) begin(h wire.Header, id trace.ID, warnings []string, payload map[
 // statement that had no columns when it was prepared (a conditional one) gets its columns each time, without being told that they changed.
 //
 // v3 and v4: a client can't say what it knows, and after ALTER it would decode SELECT * by the columns of before. So it gets its columns each time, even
-// when it asks to skip them: a copy of cached bytes for us, and wrong data for nobody.
+// when it asks to skip them. A client that ignores them has query.Session.FixedColumns, and is made to prepare again.
 func (r *request) metadata(res *query.Result, id *[16]byte) (*wire.Metadata, wire.RowsOptions) {
 	o := wire.RowsOptions{PageState: res.PageState}
 	if id == nil {

@@ -55,6 +55,8 @@ type conn struct {
 	direct  bool // STARTUP had wire.OptionDirect
 	python  bool // STARTUP named pythonDriver
 	gocql   bool // STARTUP named goDriver
+	probed  bool // the client has sent OPTIONS
+	fixed   bool // see query.Session.FixedColumns
 	own     bool // STARTUP named ownDriver
 	future  bool // STARTUP had wire.OptionFutureTimestamps
 

@@ -29,10 +29,23 @@ var supported = map[string][]string{
 	"PROTOCOL_VERSIONS": {"3/v3", "4/v4", "5/v5"},
 }
 
+// isGocql2 reports whether STARTUP names a release of gocql that decodes rows by the metadata of their result.
+func isGocql2(options map[string]string) bool {
+	return options["DRIVER_NAME"] == "github.com/apache/cassandra-gocql-driver" &&
+		strings.HasPrefix(options["DRIVER_VERSION"], "v2.")
+}
+
+// setSession replaces the connection's session, and adds what STARTUP has said of the client.
+func (c *conn) setSession(s query.Session) {
+	s.FixedColumns = c.fixed
+	c.session.Store(&s)
+}
+
 // control answers the messages that are about the connection.
 func (c *conn) control(h wire.Header, body []byte) error {
 	switch h.Op {
 	case wire.OpOptions:
+		c.probed = true
 		c.answer(h, wire.OpSupported, func(dst []byte) []byte { return wire.AppendSupported(dst, supported) })
 		return nil
 	case wire.OpStartup:
@@ -67,6 +80,8 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
 	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
 	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
+	// gocql has always sent OPTIONS first, and its older releases send no name.
+	c.fixed = h.Version < wire.V5 && (c.gocql && !isGocql2(m.Options) || !named && c.probed)
 	c.own = strings.HasPrefix(driver, ownDriver)
 	if e := c.refusal(); e != nil {
 		c.refuse(h, e)
@@ -79,8 +94,9 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	}
 	c.movesOn = c.sql == nil && named && !c.gocql
 	c.show(&m)
+	c.setSession(*c.session.Load())
 	if c.server.o.Certified != nil {
-		c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))
+		c.setSession(*query.NewSession(c.nc.RemoteAddr().String(), c.server.o.Certified(c.nc)))
 	}
 	if c.server.o.Authenticate == nil || c.session.Load().Identity != "" {
 		c.admit()
@@ -203,7 +219,7 @@ func (c *conn) authResponse(h wire.Header, body []byte) error {
 		}
 		return nil
 	}
-	c.session.Store(query.NewSession(c.nc.RemoteAddr().String(), login))
+	c.setSession(*query.NewSession(c.nc.RemoteAddr().String(), login))
 	c.admit()
 	c.answer(h, wire.OpAuthSuccess, func(dst []byte) []byte { return wire.AppendBytes(dst, nil) })
 	return nil
