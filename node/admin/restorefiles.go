@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
 )
 
 // ingestHead is the header of a VerbIngest message. A table that a restore has created receives its rows as SSTables,
@@ -70,7 +69,7 @@ func (a *API) sendFile(ctx context.Context, t *schema.Table, ms []row.Mutation) 
 	body := restoreBuffers.Get().(*[]byte)
 	defer buffers.Return(&restoreBuffers, body)
 	*body, _ = binary.Append((*body)[:0], binary.BigEndian, head) // of fixed size
-	if *body, err = storage.AppendSortedFile(ctx, *body, ms[:count]); err != nil {
+	if *body, err = a.Store.AppendSortedFile(ctx, *body, ms[:count]); err != nil {
 		return count, err
 	}
 	// One after the other: a replica holds its writes up while a file goes in, and the others make the quorum meanwhile.

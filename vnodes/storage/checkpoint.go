@@ -33,7 +33,8 @@ func (e *Engine) Flush(ctx context.Context) error {
 	}
 }
 
-// CompactTable merges all SSTables of a table. A series table is settled first, and blob files lose all deleted rows.
+// CompactTable merges all SSTables of a table, and gives them its codec.
+// A series table is settled first, and blob files lose all deleted rows.
 func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.enter(); err != nil {
 		return err
@@ -57,8 +58,15 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
 	}
 	lower, upper := tableSpan(id)
-	if err := e.compactor.compact(ctx, lower, upper); err != nil || e.format.Load() < rowBlobFormat {
+	if err := e.compactor.compact(ctx, lower, upper); err != nil {
 		return err
+	}
+	// Pebble has only moved the files that overlap no other. On a full disk, they keep their codec.
+	if err := e.compression.recompress(ctx, id); err != nil && !errors.Is(err, storeapi.ErrDiskFull) {
+		return err
+	}
+	if e.format.Load() < rowBlobFormat {
+		return nil
 	}
 	return e.blobs.rewriter.rewriteTable(ctx, id)
 }

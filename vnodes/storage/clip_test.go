@@ -96,7 +96,7 @@ func changeRanges(t *testing.T, e *Engine, rng *rand.Rand, now int64) {
 	case n < 3:
 		in := e.NewIngest(testTable, everything, 0)
 		m := rangeDeletes("p", stamp, someIntervals(rng, 9)...)
-		check(t, errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{m}))), in.Commit()))
+		check(t, errors.Join(in.Add(must(e.AppendSortedFile(context.Background(), nil, []row.Mutation{m}))), in.Commit()))
 	case n < 6:
 		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: now - 1}, 0, row.Never, unpaced))
 	case n < 12:

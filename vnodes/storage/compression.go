@@ -55,8 +55,8 @@ var recompressFiles = sizes.Vary("storage.recompressFiles", 8, 1)
 // ever asks otherwise, files have another size, and TestCompressionByTable fails; nothing is lost.
 type compression struct {
 	part
-	touch spanToucher
-	blobs *blobs
+	series *seriesTables
+	blobs  *blobs
 
 	writing sync.Map      // direct.Job -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
@@ -66,8 +66,8 @@ type compression struct {
 // spanToucher writes a key of a span again, so that Pebble compacts the key's file.
 type spanToucher func(pebble.KeyRange) error
 
-func (c *compression) init(core *engineCore, touch spanToucher, bs *blobs) {
-	c.engineCore, c.touch, c.blobs, c.look = core, touch, bs, make(chan struct{}, 1)
+func (c *compression) init(core *engineCore, series *seriesTables, bs *blobs) {
+	c.engineCore, c.series, c.blobs, c.look = core, series, bs, make(chan struct{}, 1)
 }
 
 func (c *compression) start() {
@@ -179,8 +179,23 @@ func (c *compression) recompressTables(ctx context.Context, _ *background.Run) (
 	return failed
 }
 
-// recompress goes through a table once. Pebble compacts no file that nothing lies above, so a key of each is written again as it is.
+// recompress goes through a table and its indexes once. The entries of a vector index don't compress.
 func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
+	t := c.tables.Load().kinds.get(id)
+	if t == nil {
+		return nil
+	}
+	err := c.rewriteStale(ctx, id, c.touch)
+	for _, x := range t.indexList() {
+		if err == nil && x.Vector == nil {
+			err = c.rewriteStale(ctx, x.ID, func(span pebble.KeyRange) error { return c.touchEntries(x, span) })
+		}
+	}
+	return err
+}
+
+// rewriteStale rewrites the files of staleFiles. Pebble compacts no file that nothing lies above, so each is touched.
+func (c *compression) rewriteStale(ctx context.Context, id row.StorageID, touch spanToucher) error {
 	stale, err := c.staleFiles(id)
 	if err != nil {
 		return err
@@ -191,7 +206,7 @@ func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
 		}
 		end := some[0].End
 		for _, span := range some {
-			if err := c.touch(span); err != nil {
+			if err := touch(span); err != nil {
 				return err
 			}
 			if bytes.Compare(span.End, end) > 0 {
@@ -212,11 +227,11 @@ func (c *compression) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err
 	lower, upper := tableSpan(id)
 	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties())
 	want := c.tables.Load().codecs[id]
-	for _, f := range slices.Concat(levels...) {
-		has := block.CompressionProfileByName(f.Properties.CompressionName)
-		if has == want || want == nil && !slices.Contains(slices.Collect(maps.Values(codecs)), has) {
-			continue
-		}
+	var stale []pebble.SSTableInfo
+	for level, files := range levels {
+		stale = append(stale, slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return hasCodec(&f, level, want) })...)
+	}
+	for _, f := range stale {
 		span := pebble.KeyRange{Start: lower, End: upper}
 		if bytes.Compare(f.Smallest.UserKey, lower) > 0 {
 			span.Start = f.Smallest.UserKey
@@ -230,22 +245,56 @@ func (c *compression) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err
 	return spans, err
 }
 
-// touch collapses the first key of a span.
-func (e *Engine) touch(span pebble.KeyRange) error {
-	if err := e.enter(); err != nil {
+// hasCodec reports whether a file has a table's codec. nil stands for that of the level.
+func hasCodec(f *pebble.SSTableInfo, level int, want *block.CompressionProfile) bool {
+	name := f.Properties.CompressionName
+	switch {
+	case want != nil:
+		return name == want.Name
+	case level == lastLevel && len(direct.References(&f.TableInfo)) == 0: // others may have a keysCodec
+		return name == defaultCompression.Levels[lastLevel].Name
+	}
+	return !slices.Contains(slices.Collect(maps.Values(codecs)), block.CompressionProfileByName(name))
+}
+
+// touchEntries deletes a key that lies among the entries of a span, and that no entry can have. So it races with no
+// writer. For a span within one partition of the table, or of a view, the key lies outside, and the file stays.
+func (c *compression) touchEntries(x *index, span pebble.KeyRange) error {
+	it, err := lending(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	if err != nil {
 		return err
 	}
-	defer e.leave()
-	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	var key []byte
+	switch {
+	case x.Place != nil && it.First(): // the end of the view's first partition
+		key = append(bytes.Clone(it.Key()[:splitKey(it.Key())]), markerEnd)
+	case x.Place == nil && it.Last(): // the last entry, cut before its partition key
+		if cut := splitKey(it.Key()) + 1 + tokenBytes; cut < len(it.Key()) {
+			key = bytes.Clone(it.Key()[:cut])
+		}
+	}
+	if err := errors.Join(it.Error(), it.Close()); err != nil || key == nil {
+		return err
+	}
+	return c.verdict(c.db.Delete(key, pebble.NoSync))
+}
+
+// touch collapses the first key of a span.
+func (c *compression) touch(span pebble.KeyRange) error {
+	if err := c.enter(); err != nil {
+		return err
+	}
+	defer c.leave()
+	it, err := lending(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}
 	if it.First() {
-		if t := e.tables.Load().kinds.get(tableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
-			return errors.Join(e.series.touchChunk(t.series, it.Key()), it.Close())
+		if t := c.tables.Load().kinds.get(tableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
+			return errors.Join(c.series.touchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.
-			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
+			c.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
 		}
 	}
 	return errors.Join(it.Error(), it.Close())

@@ -198,11 +198,11 @@ func Open(o Options) (*Engine, error) {
 	e.seals.init(core)
 	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
-	e.blobs.init(core, &o, e.touch, &e.compactor)
+	e.blobs.init(core, &o, e.compression.touch, &e.compactor)
 	e.compactor.init(core, e.Flush)
 	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, &o)
-	e.Tablespaces.init(core, e.touch, e.FileBytes)
-	e.compression.init(core, e.touch, &e.blobs)
+	e.Tablespaces.init(core, e.compression.touch, e.FileBytes)
+	e.compression.init(core, &e.series, &e.blobs)
 	e.counts.stalls = o.Metrics.Counter("nodedb_storage_write_stalls_total", "Times that writes were stopped until a flush or compaction finished.")
 	if err := e.open(&o); err != nil {
 		return nil, err

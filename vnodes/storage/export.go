@@ -42,7 +42,8 @@ func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte
 	}
 	var steps sched.Steps
 	defer steps.End()
-	file, err = appendSorted(slices.Grow(dst, len(*page)+len(*page)/16), func(add func(key, value []byte) error) (err error) {
+	dst = slices.Grow(dst, len(*page)+len(*page)/16)
+	file, err = appendSorted(dst, e.tables.Load().exportCodec(spec.Storage), func(add func(key, value []byte) error) (err error) {
 		stop, err = eachEntry(spec.Storage, *page, inSlices(ctx, &steps, add))
 		return err
 	})
@@ -52,11 +53,21 @@ func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte
 	return file, stop, nil
 }
 
+// exportCodec returns the codec of a table's SSTables for another store. An ingested file may never be written again,
+// so it gets the codec of the last level. A file whose rows go the way of writes is read only once.
+func (s *tableSet) exportCodec(id row.StorageID) *block.CompressionProfile {
+	if t := s.kinds.get(id); t == nil || !t.takesFiles() || s.inBlobs[id] {
+		return block.FastestCompression
+	}
+	return s.lastCodec(id)
+}
+
 // AppendSortedFile appends one of mutations, which have to be in the table's order, each of another partition.
-func AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byte, error) {
+// REQUIRES: there is at least one.
+func (e *Engine) AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byte, error) {
 	var steps sched.Steps
 	defer steps.End()
-	return appendSorted(dst, func(add func(key, value []byte) error) (err error) {
+	return appendSorted(dst, e.tables.Load().exportCodec(ms[0].Storage), func(add func(key, value []byte) error) (err error) {
 		var key []byte
 		for i := 0; i < len(ms) && err == nil; i++ {
 			m := &ms[i]
@@ -74,19 +85,21 @@ func AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byt
 }
 
 // sortedFileOptions are those of the SSTables that are written for ingestion.
-func sortedFileOptions() sstable.WriterOptions {
+func sortedFileOptions(codec *block.CompressionProfile) sstable.WriterOptions {
 	return sstable.WriterOptions{
 		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(endsWithHeaderMarker)},
 
-		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: block.FastestCompression,
+		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: codec,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
 	}
 }
 
 // appendSorted appends a file of what fill adds; nothing, if that is nothing.
-func appendSorted(dst []byte, fill func(add func(key, value []byte) error) error) ([]byte, error) {
+func appendSorted(
+	dst []byte, codec *block.CompressionProfile, fill func(add func(key, value []byte) error) error,
+) ([]byte, error) {
 	out := appender(dst)
-	w := sstable.NewRawWriter(&out, sortedFileOptions())
+	w := sstable.NewRawWriter(&out, sortedFileOptions(codec))
 	entries := 0
 	err := fill(func(key, value []byte) error {
 		entries++

@@ -299,8 +299,7 @@ func (f *preparedFiles) beginFile() error {
 	if err != nil {
 		return e.verdict(err)
 	}
-	o := sortedFileOptions()
-	o.Compression = cmp.Or(p.tables.codecs[p.table.id], defaultCompression.Levels[0])
+	o := sortedFileOptions(p.tables.lastCodec(p.table.id))
 	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newContentsCollector)
 	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: bytesPerSync})
 	f.paths, f.writer = append(f.paths, path), sstable.NewRawWriter(objstorageprovider.NewFileWritable(file), o)

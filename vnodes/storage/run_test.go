@@ -116,7 +116,7 @@ func live(t *testing.T, e *Engine) []string {
 func TestRunSparesWhatComesMeanwhile(t *testing.T) {
 	ingested := func(e *Engine, m row.Mutation) error {
 		in := e.NewIngest(testTable, everything, 0)
-		return errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{m}))), in.Commit())
+		return errors.Join(in.Add(must(e.AppendSortedFile(context.Background(), nil, []row.Mutation{m}))), in.Commit())
 	}
 	for name, bring := range map[string]func(*Engine, row.Mutation) error{"written": func(e *Engine, m row.Mutation) error { return applyErr(e, m) }, "ingested": ingested} {
 		for _, n := range []int{0, 700, 1999, 5000} {

@@ -27,7 +27,7 @@ const chunkShare = 8
 // exportSeries is Export of a series table.
 func (e *Engine) exportSeries(ctx context.Context, spec storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
 	spec.ByteLimit = max(1, cmp.Or(spec.ByteLimit, storeapi.DefaultByteLimit)/chunkShare)
-	file, err = appendSorted(dst, func(add func(key, value []byte) error) (err error) {
+	file, err = appendSorted(dst, e.tables.Load().exportCodec(spec.Storage), func(add func(key, value []byte) error) (err error) {
 		_, stop, err = e.ReadPieces(ctx, &spec, &seriesExport{id: spec.Storage, add: add})
 		return err
 	})

@@ -35,7 +35,7 @@ func TestVersionFollowsWhatReadsShow(t *testing.T) {
 		{"a sweep that finds nothing", sweep, false},
 		{"a file", func() error {
 			in := e.NewIngest(testTable, everything, 0)
-			return errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{fresh(1)}))), in.Commit())
+			return errors.Join(in.Add(must(e.AppendSortedFile(context.Background(), nil, []row.Mutation{fresh(1)}))), in.Commit())
 		}, true},
 		{"a deleted range", func() error { return e.DeleteRange(testTable, span) }, true},
 	} {

@@ -131,7 +131,7 @@ func TestOneDeleteCostsOneZone(t *testing.T) {
 func TestZonesMissNoTombstone(t *testing.T) {
 	z := newZonedTable(t, disk.Crashable())
 	in := z.NewIngest(testTable, row.OnlyToken(230), 0)
-	check(t, errors.Join(in.Add(must(AppendSortedFile(context.Background(), nil, []row.Mutation{rowTombstone(2300)}))), in.Commit()))
+	check(t, errors.Join(in.Add(must(z.AppendSortedFile(context.Background(), nil, []row.Mutation{rowTombstone(2300)}))), in.Commit()))
 	apply(t, z.Engine, rowTombstone(1), rowTombstone(1000), partitionTombstone(1500))
 	once(t, func() error { return applyErr(z.Engine, rowTombstone(0)) }) // behind the sweep
 	purge := row.Purge{Horizon: 5}
