@@ -137,3 +137,38 @@ func TestQuickQueriesFillTheirPages(t *testing.T) {
 		}
 	})
 }
+
+func TestAClientThatNeedsARowGetsOneOrAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		quick, n, s := smallTable(t)
+		var keys []string
+		for c := range 100 {
+			keys = append(keys, fmt.Sprint(c+2))
+			must(t, quick, s, fmt.Sprintf("INSERT INTO t (k, c, v) VALUES (1, %d, '%d')", c, c))
+		}
+		n.mu.workLimit = 1
+		slow := NewEngine(laggingNode{n, 200 * time.Millisecond}, plainOptions())
+		firstPage := func(text string, needsRow bool) (*Result, error) {
+			p := testParams()
+			p.PageSize, p.NeedsRow = 10, needsRow
+			return slow.Query(t.Context(), s, text, p)
+		}
+		const match = "SELECT c FROM t WHERE k = 1 AND v = '%d' ALLOW FILTERING"
+		near, far := fmt.Sprintf(match, 30), fmt.Sprintf(match, 99)
+		if res, err := firstPage(near, false); err != nil || res.RowCount > 0 || res.PageState == nil {
+			t.Fatalf("another client gets %v, %v, and not an empty page", res, err)
+		}
+		for _, text := range []string{near, far + " USING TIMEOUT 1m"} {
+			if res, err := firstPage(text, true); err != nil || res.RowCount != 1 {
+				t.Errorf("%s: got %v, %v", text, res, err)
+			}
+		}
+		for _, text := range []string{far, "SELECT * FROM t WHERE k IN (" + strings.Join(keys, ", ") + ")"} {
+			begun := time.Now()
+			_, err := firstPage(text, true)
+			if took := time.Since(begun); err == nil || !strings.Contains(err.Error(), "USING TIMEOUT") || took >= 10*time.Second {
+				t.Errorf("%.60s: got %v after %v", text, err, took)
+			}
+		}
+	})
+}

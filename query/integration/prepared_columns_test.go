@@ -87,6 +87,22 @@ func TestOldGocqlNeverReadsShiftedColumns(t *testing.T) {
 	}
 }
 
+func TestOldGocqlNeverReadsShiftedColumnsOfThePast(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE ks; CREATE TABLE ks.t (k int, c int, a int, m int, PRIMARY KEY (k, c)) WITH history = '1d';" +
+		"INSERT INTO ks.t (k, c, a, m) VALUES (1, 1, 5, 7); INSERT INTO ks.t (k, c, a, m) VALUES (1, 2, 6, 8)")
+	g := prepareAsOldGocql(t, db.Hosts()[0], wire.V4, "SELECT * FROM ks.t AS OF SYSTEM TIME '-1us' WHERE k = 1")
+	_, state, err := g.page(nil)
+	eval.Check(err)
+	if got, _, err := g.page(state); got != "a=6 c=2 k=1 m=8" {
+		t.Fatalf("the second page: got %s, %v", got, err)
+	}
+	db.Exec("ALTER TABLE ks.t DROP a; ALTER TABLE ks.t ADD z int")
+	if got, _, err := g.page(state); err == nil || !strings.Contains(err.Error(), "run the query again") {
+		t.Errorf("the second page after the change: got %s, %v", got, err)
+	}
+}
+
 func TestPostgreSQLPortRefusesOtherResultTypes(t *testing.T) {
 	c := open(t)
 	says(t, c, "CREATE TABLE r (k int PRIMARY KEY, m int, n int)", "CREATE TABLE")

@@ -41,6 +41,8 @@ const (
 	wholeRead = 1 << 20
 	// maxPageTime ends a page that has taken so long, even an empty one. The Java driver waits for 2 seconds by default.
 	maxPageTime = 1500 * time.Millisecond
+	// maxSearchTime fails a page that is still empty, with Params.NeedsRow. The Python driver waits for 10 seconds by default.
+	maxSearchTime = 8 * time.Second
 	// MaxAhead is how far ahead of this node's clock a client's own timestamp may lie.
 	MaxAhead = 24 * time.Hour
 	// MaxMutation bounds one statement's mutation of one partition, in bytes.
@@ -74,6 +76,8 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
+	// NeedsRow says that the client would take an empty page for the end of the result.
+	NeedsRow bool
 	// FixedColumns is that of the client's session. The engine sets it.
 	FixedColumns bool
 	// Warned belongs to the client's connection. If it is nil, each execution gives all warnings.

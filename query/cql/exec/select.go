@@ -94,7 +94,7 @@ func (w *walk) open(r *request, sel *plan.Select) error {
 		if !r.goesOn(sel, state) {
 			return badState("it belongs to another statement, or to other bound values")
 		}
-		if state.mark != 0 && sel.Mark != 0 && state.mark != sel.Mark && r.owns(state.statement) {
+		if state.mark != 0 && sel.Mark != 0 && state.mark != sel.Mark && state.mark != w.mark() && r.owns(state.statement) {
 			return ErrColumnsChanged
 		}
 		if state.columns != 0 && state.columns.shiftsTo(columnsMarkOf(r.plan.Columns)) && r.owns(state.statement) {
@@ -103,6 +103,14 @@ func (w *walk) open(r *request, sel *plan.Select) error {
 		w.resume(state)
 	}
 	return nil
+}
+
+// mark returns the mark of the walk's paging states. One with AS OF has no room for a columnsMark, so its mark has the names.
+func (w *walk) mark() uint32 {
+	if w.r.params.FixedColumns && w.sel.Table.AsOf != 0 {
+		return w.sel.Mark ^ uint32(columnsMarkOf(w.r.plan.Columns))
+	}
+	return w.sel.Mark
 }
 
 // result gives what the walk has gathered.
@@ -116,7 +124,7 @@ func (w *walk) result(res *Result) {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
 		if r.x.Has(feature.SchemaMarks) {
-			w.next.mark = w.sel.Mark
+			w.next.mark = w.mark()
 		}
 		if r.params.FixedColumns {
 			w.next.columns = columnsMarkOf(r.plan.Columns)
@@ -225,8 +233,10 @@ func (w *walk) run() error {
 	var work sched.Estimate
 	var firsts firstPages
 	for i, p := range partitions {
-		if !firsts.hasNext() && w.pausesBefore(partitions, i) {
-			return nil
+		if !firsts.hasNext() {
+			if paused, err := w.pausesBefore(partitions, i); paused || err != nil {
+				return err
+			}
 		}
 		if i == shortPartitions {
 			w.r.ctx = sched.AsBulk(w.r.ctx)
@@ -411,11 +421,13 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	if w.o.count == before && len(stop.Key) > 0 && !w.endsSpan(stop) {
 		w.emptyReads++
 	}
-	if w.exhausted() {
-		w.pause(w.placeAt(stop))
-		return true, true, nil
+	if stopped, err = w.exhausted(); err != nil {
+		return true, true, err
 	}
-	return false, false, nil
+	if stopped {
+		w.pause(w.placeAt(stop))
+	}
+	return stopped, stopped, nil
 }
 
 // placeAt returns the place where a read has stopped. That may be in a partition which the walk has not entered,

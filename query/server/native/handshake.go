@@ -22,6 +22,9 @@ const authenticator = "org.apache.cassandra.auth.PasswordAuthenticator"
 // ownDriver begins the DRIVER_NAME of nodedb's shell and commands.
 const ownDriver = "nodedb"
 
+// nodeJSDriver is part of the DRIVER_NAME of that driver and its forks.
+const nodeJSDriver = "Node.js Driver"
+
 // supported is what OPTIONS is answered by.
 var supported = map[string][]string{
 	"CQL_VERSION":       {systables.CQLVersion},
@@ -78,6 +81,7 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
+	c.nodeJS = strings.Contains(m.Options["DRIVER_NAME"], nodeJSDriver)
 	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
 	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
 	// gocql has always sent OPTIONS first, and its older releases send no name.
