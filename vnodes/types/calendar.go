@@ -244,17 +244,15 @@ func parseClock(s string) (nanos int64, rest string, seconds, ok bool) {
 // optionally followed (after a blank or none) by a zone: Z, UTC, GMT, +hh, +hhmm, +hh:mm, or a name (zone.go). Without a zone it is UTC. Digits below the
 // millisecond are cut off, as Cassandra does.
 func ParseTimestamp(s string) (int64, error) {
-	if strings.LastIndexByte(s, '-') <= 0 { // else it is no number, and an error costs more than a date
-		if v, err := strconv.ParseInt(s, 10, 64); err == nil {
-			return v, nil
-		}
+	if wall, offset, _, ok := parseTimestamp(s); ok {
+		return wall - offset, nil
 	}
-	wall, offset, _, ok := parseTimestamp(s)
-	if !ok {
+	ms, err := strconv.ParseInt(s, 10, 64)
+	if err != nil {
 		return 0, fmt.Errorf("%w: %q is not a timestamp: expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][Z|+hhmm], or milliseconds since 1970",
 			ErrValue, clip(s))
 	}
-	return wall - offset, nil
+	return ms, nil
 }
 
 // parseTimestamp returns the wall clock and its offset in milliseconds, and the nanoseconds that remain.

@@ -258,12 +258,6 @@ var NaN = math.Float64frombits(commonNaN)
 
 // parseFloat reads a decimal number, NaN, Infinity or -Infinity (in any case). Beyond the range of the type is an error, not infinity.
 func parseFloat(s string, bits int) (float64, error) {
-	if n, rest, ok := digits(strings.TrimPrefix(s, "-"), 1, 7); ok && rest == "" { // exact in a float, too
-		if s[0] == '-' {
-			return -float64(n), nil
-		}
-		return float64(n), nil
-	}
 	bare := strings.TrimLeft(s, "+-")
 	if bare == "" || strings.ContainsAny(s, "xXpP_") {
 		return 0, fmt.Errorf("%w: %q is not a number", ErrValue, clip(s))

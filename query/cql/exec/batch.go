@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -216,14 +217,11 @@ func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]
 	if err != nil {
 		return nil, err
 	}
-	size, tables := 0, []string(nil)
+	size, tables, seen := 0, []string(nil), make([]row.StorageID, 0, 8)
 	for i := range writes {
 		size += writes[i].Mutation.Size()
-		if i > 0 && writes[i].Table == writes[i-1].Table {
-			continue
-		}
-		if name := writes[i].Table.Keyspace + "." + writes[i].Table.Name; !slices.Contains(tables, name) {
-			tables = append(tables, name)
+		if t := writes[i].Table; !slices.Contains(seen, t.Storage) {
+			seen, tables = append(seen, t.Storage), append(tables, t.Keyspace+"."+t.Name)
 		}
 	}
 	if size > plan.MaxBatchSize {

@@ -80,7 +80,6 @@ type sum struct {
 	float float64
 	n     int64
 	mean  bool
-	owned bool // nothing else refers to exact.large, which may then change in place
 }
 
 func (s *sum) Add(args []*Vector, i int) int {
@@ -91,9 +90,8 @@ func (s *sum) Add(args []*Vector, i int) int {
 		s.float = addFloats(s.float, v.F[i])
 	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
 		s.exact.small += v.D[i].small
-	case v.Class == Decimals && s.owned && s.exact.addInPlace(v.D[i]):
 	case v.Class == Decimals:
-		s.exact, s.owned = s.exact.add(v.D[i]), true
+		s.exact = s.exact.add(v.D[i])
 	case s.exact.large == nil && sumFits(s.exact.small, v.I[i]):
 		s.exact.small += v.I[i]
 	default:
@@ -124,7 +122,7 @@ func (s *sum) Result(out *Vector, i int) {
 	case out.Class == Floats:
 		out.F[i] = s.float
 	case out.Class == Decimals:
-		out.D[i], s.owned = s.exact, false
+		out.D[i] = s.exact
 	default:
 		inRange(s.exact.large == nil)
 		out.I[i] = s.exact.small

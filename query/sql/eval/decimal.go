@@ -112,22 +112,6 @@ func (d Decimal) add(o Decimal) Decimal {
 	return decimalOf(new(big.Int).Add(d.unscaled(), o.unscaled()), d.scale)
 }
 
-// addInPlace adds o to d.large, which spares a long sum an allocation for each row. It reports false, and changes
-// nothing, if d is small, has fewer places than o, or is close to the limit of a decimal.
-func (d *Decimal) addInPlace(o Decimal) bool {
-	if d.large == nil || o.scale > d.scale {
-		return false
-	}
-	n := o.widen(d.scale).unscaled()
-	if max(n.BitLen(), d.large.BitLen())+1 >= 8*types.MaxVarintBytes {
-		return false
-	}
-	if d.large.Add(d.large, n).IsInt64() {
-		d.small, d.large = d.large.Int64(), nil
-	}
-	return true
-}
-
 func (d Decimal) times(o Decimal) Decimal {
 	scale := d.scale + o.scale
 	if d.large == nil && o.large == nil && productFits(d.small, o.small) && max(scale, -scale) <= types.MaxDecimalScale {
