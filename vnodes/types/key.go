@@ -258,7 +258,7 @@ func aliasKey(key []byte, desc bool) (value, rest []byte, ok bool) {
 		return nil, nil, false
 	}
 	i := bytes.IndexByte(key, keyEscape)
-	if i < 0 || i+1 == len(key) || key[i+1] != keyBytesEnd {
+	if i < 2 || i+1 == len(key) || key[i+1] != keyBytesEnd { // The empty value has a marker of its own.
 		return nil, nil, false
 	}
 	return key[1:i:i], key[i+2:], true
