@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -504,8 +505,8 @@ func (e *Engine) batchItems(
 	items := make([]exec.BatchItem, len(sts))
 	for i := range sts {
 		items[i].Values, items[i].Unset = sts[i].Values, sts[i].Unset
-		if i > 0 && sts[i].ID != nil && sts[i].ID == sts[i-1].ID { // it was found and allowed a moment ago
-			items[i].Plan = items[i-1].Plan
+		if i > 0 && sts[i].ID != nil && sts[i].ID == sts[i-1].ID && fault.RepeatedInserts.Allowed() {
+			items[i].Plan = items[i-1].Plan // it was found and allowed a moment ago
 			continue
 		}
 		var err error

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -100,7 +101,7 @@ func ContentsOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (Co
 
 // MergeWrites puts the mutations of one partition together.
 func MergeWrites(writes []coordinator.Write) ([]coordinator.Write, error) {
-	if tokensAscend(writes) {
+	if len(writes) < 2 || tokensAscend(writes) && fault.AscendingWrites.Take() {
 		return writes, nil
 	}
 	first := make(map[PartitionID]int, len(writes))

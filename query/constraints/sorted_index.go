@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -26,7 +27,7 @@ func (e *enforcer) mayRestate(t *schema.Table, m *row.Mutation) bool {
 		})
 	}
 	return t.Transactional() && slices.ContainsFunc(t.Indexes, func(x *schema.Index) bool {
-		return x.Sorted && (x.IsComputed() || slices.ContainsFunc(x.SortedBy(t), lacks))
+		return x.Sorted && (x.IsComputed() || slices.ContainsFunc(x.SortedBy(t), lacks) || !fault.WholeTerms.Take())
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -13,7 +14,7 @@ import (
 // texts, integers, short decimal fractions and ISO timestamps. None of them is Rounded. For anything else, nulls and
 // mistakes too, ok is false: ask Parse.
 func (r *Reading) AppendPlain(dst []byte, text string, quoted bool) (_ []byte, ok bool) {
-	if text == "" || r.null != nil && text == *r.null {
+	if text == "" || r.null != nil && text == *r.null || !fault.PlainFields.Take() {
 		return dst, false
 	}
 	switch r.Type.Kind {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -116,7 +117,8 @@ func (r *CSVReader) end(b []byte) (at int, open bool) {
 	if at >= 0 {
 		line = b[:at]
 	}
-	if bytes.IndexByte(line, r.lines.quote) < 0 && (r.escape == EscapeNone || bytes.IndexByte(line, '\\') < 0) {
+	if bytes.IndexByte(line, r.lines.quote) < 0 && (r.escape == EscapeNone || bytes.IndexByte(line, '\\') < 0) &&
+		fault.PlainLines.Take() {
 		return at, false
 	}
 	if r.escape != EscapeNone {

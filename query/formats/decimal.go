@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -22,6 +23,7 @@ func (n *numberEvidence) add(t *types.Type, e Example) bool {
 	switch at := strings.IndexByte(text, '.'); {
 	case !isPlain(text):
 		text, unit = cutUnit(text)
+	case !fault.PlainNumbers.Take():
 	case at < 0:
 		return true
 	case at > 0 && len(text)-at != len(".000") && !isInteger(t): // the usual fraction, without the cost of what follows

@@ -40,7 +40,7 @@ var spreadsheetStart = time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
 const cqlStart = 1 << 31
 
 // isCount says whether a text is one number, perhaps with a fraction.
-func isCount(s string) bool { return isPlain(s) && s != "-" && s != "+" }
+func isCount(s string) bool { return isPlain(s) }
 
 // at reads a date that is typed as one number.
 func (c Count) at(s string) (t time.Time, ok bool) {

@@ -70,10 +70,8 @@ func (n *footnotes) add(f *File, rec *Record) bool {
 }
 
 func (n *footnotes) addData(rec *Record) {
-	first := strings.TrimSpace(rec.Fields[0])
-	digits := first != "" && !strings.ContainsFunc(first, func(r rune) bool { return r < '0' || r > '9' })
 	n.rows++
-	n.numbers = (n.numbers || n.rows == 1) && (digits || kindOf(first).isValue()) // kindOf is slow.
+	n.numbers = (n.numbers || n.rows == 1) && kindOf(rec.Fields[0]).isValue()
 	n.spaced, n.begun, n.afterTotal = rec.AfterBlank && n.rows > 1, false, false
 	if !n.evident {
 		n.suspect = Example{}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -14,7 +15,7 @@ const grouping = " \u00a0\u202f\u2009'’"
 
 // number writes a number as programs do, given its decimal point: without signs between thousands, 1.234,5 as 1234.5.
 func number(s string, decimal byte) (string, bool) {
-	if isPlain(s) && (decimal == '.' || strings.IndexByte(s, '.') < 0) {
+	if isPlain(s) && (decimal == '.' || strings.IndexByte(s, '.') < 0) && fault.PlainNumbers.Take() {
 		return s, true
 	}
 	s, negative := sign(s)
@@ -79,19 +80,21 @@ func cutUnit(s string) (number, unit string) {
 	return m[2], m[1] + m[3]
 }
 
-// isPlain says whether a text has nothing but digits, signs and one point: what needs no second look.
+// isPlain says whether a text has digits, and besides them at most a sign and one point: what needs no second look.
 func isPlain(s string) bool {
-	point := false
+	digit, point := false, false
 	for i := 0; i < len(s); i++ {
 		switch c := s[i]; {
-		case c >= '0' && c <= '9', i == 0 && (c == '-' || c == '+'):
+		case c >= '0' && c <= '9':
+			digit = true
+		case i == 0 && (c == '-' || c == '+'):
 		case c == '.' && !point:
 			point = true
 		default:
 			return false
 		}
 	}
-	return s != ""
+	return digit
 }
 
 // ungroup joins the digits between which one and the same sign stands after every third one from the right, or, as in India, every second one

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -26,6 +27,8 @@ func kindOf(text string) kind {
 	const longestValue = 64
 	text = strings.TrimSpace(text)
 	switch {
+	case len(text) <= longestValue && isPlain(text) && fault.PlainNumbers.Take():
+		return kindNumber
 	case text == "" || nullWords[text] || nonFinites[text]:
 		return kindNull
 	case strings.EqualFold(text, "true") || strings.EqualFold(text, "false"):

@@ -365,7 +365,7 @@ func keyValues(x *eval.Run, t *types.Type, list ...*eval.Vector) (values [][]byt
 // valueAs returns value i of a vector in a type, or fails.
 func valueAs(x *eval.Run, t *types.Type, v *eval.Vector, i int) []byte {
 	b := v.Value(i)
-	if len(b) > 0 && v.Type.Equal(t) {
+	if len(b) > 0 && v.Type.Equal(t) && fault.FewKeys.Allowed() {
 		return b
 	}
 	return x.Scalar(eval.Cast(eval.Constant(v.Type, b), t)).Value(0)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Request is a message that a client sends.
@@ -289,6 +291,9 @@ func (m *Batch) Decode(body []byte, v Version) error {
 // plainValues reads values until one is null, unset or cut short, and returns their number. A batch has thousands, and
 // Decoder.value would store its position twice for each.
 func (d *Decoder) plainValues(into [][]byte) (n int) {
+	if !fault.ValueRuns.Take() {
+		return 0
+	}
 	b := d.b
 	for ; n < len(into) && len(b) >= 4 && d.err == nil; n++ {
 		size := int(int32(binary.BigEndian.Uint32(b)))

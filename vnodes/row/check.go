@@ -1,5 +1,7 @@
 package row
 
+import "github.com/nodedb/nodedb/vnodes/base/fault"
+
 // Check validates all of the bytes (lengths, order, kinds, and that they are canonical): decoders at a trust boundary call it once,
 // other methods don't check. It accepts exactly what Builder and Merge write. It allocates nothing but errors.
 func (v View) Check() error {
@@ -25,7 +27,7 @@ func (v View) Check() error {
 	if err := x.checkTables(); err != nil {
 		return err
 	}
-	if x.attrs == nil {
+	if x.attrs == nil && fault.PlainCells.Take() {
 		return x.checkPlain()
 	}
 	return x.checkCells()
@@ -78,11 +80,11 @@ func (x *Index) checkTables() error {
 
 func (x *Index) checkCells() error {
 	var previous, c Cell
-	expiring := false
+	expiring, skipsValues := false, fault.PlainCells.Allowed()
 	covered, coveredColumn := x.deletion, ColumnID(0)
 	for i := range x.n {
 		attr := x.attr(i)
-		if column := x.Column(i); attr&^attrTime == 0 && (i == 0 || x.Column(i-1) < column) {
+		if column := x.Column(i); skipsValues && attr&^attrTime == 0 && (i == 0 || x.Column(i-1) < column) {
 			if !x.checkValue(i, attr) {
 				return corrupt("cell %d with attribute %#x", i, attr)
 			}

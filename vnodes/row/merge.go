@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -37,7 +38,7 @@ func Merge(dst []byte, fragments ...[]byte) ([]byte, error) {
 		}
 		return append(dst, single...), nil
 	}
-	if large := dominant(fragments); large >= 0 {
+	if large := dominant(fragments); large >= 0 && fault.WholeFragments.Take() {
 		others, err := Merge(nil, slices.Concat(fragments[:large], fragments[large+1:])...)
 		if err != nil {
 			return dst, err
@@ -49,11 +50,11 @@ func Merge(dst []byte, fragments ...[]byte) ([]byte, error) {
 			return dst, err
 		}
 	}
-	if whole := superseding(fragments); whole != nil {
+	if whole := superseding(fragments); whole != nil && fault.WholeFragments.Take() {
 		return append(dst, whole...), nil
 	}
 	if len(fragments) == 2 {
-		if merged, ok := overlay(dst, fragments[0], fragments[1]); ok {
+		if merged, ok := overlay(dst, fragments[0], fragments[1]); ok && fault.WholeFragments.Take() {
 			return merged, nil
 		}
 	}

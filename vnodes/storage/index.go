@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -119,7 +120,7 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 		}
 		return key
 	}
-	if x.OnlyValue != nil && len(v) > 0 && !v.HasExpiry() {
+	if x.OnlyValue != nil && len(v) > 0 && !v.HasExpiry() && fault.OnlyTerm.Take() {
 		if value := x.OnlyValue(key, partition, clustering, v, ever); value != nil {
 			key = append(key[:0], value...)
 			key = x.appendEntry(key, key, prefix, clustering)

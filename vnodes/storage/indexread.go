@@ -81,7 +81,7 @@ func (m *matcher) inDoubt(d *inDoubt) bool {
 func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bool {
 	var one [1][]byte
 	values := one[:0]
-	if only := m.index.OnlyValue; only == nil || now == ever {
+	if only := m.index.OnlyValue; only == nil || now == ever || !fault.OnlyTerm.Take() {
 		values = m.index.values(values, partition, clustering, v, now)
 	} else if m.value = only(m.value, partition, clustering, v, now); m.value != nil {
 		values = append(values, m.value)

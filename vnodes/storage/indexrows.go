@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -138,7 +139,8 @@ func (r *rowIndexer) addPartition() (err error) {
 	}
 	r.w.prefix = appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
 	for _, written := range m.Rows {
-		if !slices.ContainsFunc(r.indexes, func(x *index) bool { return x.Decides == nil || !x.Decides(written.Fragment) }) {
+		needsRow := func(x *index) bool { return x.Decides == nil || !x.Decides(written.Fragment) }
+		if !slices.ContainsFunc(r.indexes, needsRow) && fault.WholeTerms.Take() {
 			r.add(written.Clustering, nil, written.Fragment, row.NoDeletion)
 			continue
 		}

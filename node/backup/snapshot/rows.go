@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -107,7 +108,7 @@ func (ids Renumbering) Apply(m *row.Mutation) {
 	var b row.Builder
 	renumber := func(v row.View) row.View {
 		var x row.Index
-		if x.Reset(v); ids.keepsAll(&x) {
+		if x.Reset(v); ids.keepsAll(&x) && fault.KeptColumns.Take() {
 			return v
 		}
 		b.Reset()

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -28,6 +29,9 @@ func (w *Writer) putWhole(c *Change, want *Row, cells []Cell) bool {
 			return false
 		}
 		all = append(all, &cells[i])
+	}
+	if !fault.WholeRows.Take() {
+		return false
 	}
 	w.putRow(c, want, s, all)
 	return true

@@ -1,11 +1,14 @@
 package cells
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -18,35 +21,32 @@ func TestPutWholeEqualsPutByStamps(t *testing.T) {
 	}}
 	table.arrange()
 	const now = 100
-	w, random, large, taken := NewWriter(table), rand.New(rand.NewPCG(1, 2)), make([]byte, statementBytes), 0
-	draw := func() stamp {
+	w, large := NewWriter(table), make([]byte, statementBytes)
+	draw := func(random *rand.Rand) stamp {
 		all := []stamp{{6, 0}, {5, now}, {5, now + 1}, {5, 0}}
 		return all[min(random.IntN(9), len(all)-1)]
 	}
-	for range 3000 {
-		m := draw()
+	shortcuttest.Compare(t, fault.WholeRows, 3000, func(random *rand.Rand) string {
+		m := draw(random)
 		r := &Row{Key: [][]byte{{1}}, Clustering: [][]byte{{2}}, Statics: random.IntN(8) == 0,
 			Marker: Marker{Known: random.IntN(2) == 0, There: random.IntN(4) > 0, Time: m.time, End: m.end}}
 		for column := 2; column < len(table.Columns); column++ {
-			if s := draw(); r.Statics == (column == 2) && random.IntN(2) == 0 {
+			if s := draw(random); r.Statics == (column == 2) && random.IntN(2) == 0 {
 				r.Cells = append(r.Cells, Cell{Column: column, Value: []byte{byte(column)}, Time: s.time, End: s.end})
 			}
 		}
 		if len(r.Cells) > 0 && random.IntN(100) == 0 {
 			r.Cells[0].Value = large
 		}
-		got, want := Change{Now: now}, Change{Now: now}
-		if !w.putWhole(&got, r, r.Cells) {
-			continue
+		c := Change{Now: now}
+		w.put(&c, r, r.Cells)
+		for _, st := range c.Statements {
+			for i, v := range st.Values {
+				st.Values[i] = v[:min(len(v), 16)]
+			}
 		}
-		taken++
-		if w.putByStamps(&want, r, r.Cells); !reflect.DeepEqual(got, want) {
-			t.Fatalf("the changes differ for a row with %d cells and the marker %+v", len(r.Cells), r.Marker)
-		}
-	}
-	if taken < 100 {
-		t.Errorf("only %d rows took the shortcut", taken)
-	}
+		return fmt.Sprintf("%d cells and the marker %+v: %#v", len(r.Cells), r.Marker, c)
+	})
 }
 
 func TestClonesOfASlabAreIndependent(t *testing.T) {

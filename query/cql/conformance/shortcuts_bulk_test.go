@@ -78,3 +78,37 @@ func (c *comparison) layerFiles() {
 		}
 	}
 }
+
+// batchedChanges changes many rows in two schemas, of which one gets them one at a time.
+func (c *comparison) batchedChanges() {
+	for _, text := range []string{
+		"CREATE SCHEMA IF NOT EXISTS @",
+		"CREATE TABLE @.many (k int PRIMARY KEY, u int UNIQUE, n int CHECK (n < 500), twice int GENERATED ALWAYS AS (2 * n) STORED)",
+		"CREATE TABLE @.parts (id int PRIMARY KEY, k int REFERENCES @.many ON DELETE CASCADE)",
+		"INSERT INTO @.many (k, u, n) SELECT i, i, nullif(i, 7) FROM generate_series(1, 200) i",
+		"INSERT INTO @.parts SELECT i, i FROM generate_series(1, 200, 5) i",
+		"WITH w AS (UPDATE @.many SET n = n + 1, u = -u WHERE k % 5 > 0 RETURNING *) SELECT * FROM w ORDER BY k",
+		"UPDATE @.many SET n = CASE k WHEN 150 THEN 500 ELSE 0 END",
+		"UPDATE @.many SET u = CASE k WHEN 150 THEN 200 ELSE u END",
+		"UPDATE @.many m SET n = 1 FROM generate_series(1, 300) i WHERE m.k = i % 100",
+		"WITH w AS (DELETE FROM @.many WHERE k % 2 = 0 RETURNING *) SELECT * FROM w ORDER BY k",
+		"UPDATE @.many SET u = CASE k WHEN 1 THEN -2 ELSE u END", // A deleted row had that value.
+		"SELECT * FROM @.many FULL JOIN @.parts USING (k) ORDER BY k",
+	} {
+		c.writeWithAndWithout(fault.BatchedChanges, text)
+	}
+}
+
+// filledTables creates and rewrites tables in two schemas, of which one gets its rows through the transaction's buffer.
+func (c *comparison) filledTables() {
+	for _, text := range []string{
+		"CREATE SCHEMA IF NOT EXISTS @",
+		"CREATE TABLE @.filled AS SELECT i k, nullif(i % 7, 3) n, ARRAY[i::text] tags FROM generate_series(1, 200) i",
+		"SELECT * FROM @.filled ORDER BY k",
+		"ALTER TABLE @.filled ADD PRIMARY KEY (k)",
+		"ALTER TABLE @.filled ALTER n TYPE text USING n + 1",
+		"SELECT * FROM @.filled ORDER BY k",
+	} {
+		c.writeWithAndWithout(fault.FilledTables, text)
+	}
+}

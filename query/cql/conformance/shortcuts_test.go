@@ -75,12 +75,16 @@ func TestShortcutsChangeNoAnswer(t *testing.T) {
 	c.seriesScans(1)
 	c.indexedVectors()
 	c.sortedIndexes()
+	c.singleKeys()
+	c.wholeTerms()
+	c.batchedChanges()
+	c.filledTables()
 	if sizes.Current() != "" { // the sizes decide which shortcuts apply, and fewer statements are drawn
 		return
 	}
 	taken := map[string]int64{}
 	for _, s := range fault.Shortcuts {
-		if taken[s.String()] = s.Taken(); s.Taken() == 0 {
+		if taken[s.String()] = s.Taken(); s.Taken() == 0 && !s.IsLocal() {
 			t.Errorf("no statement took the shortcut %s", s)
 		}
 	}
@@ -228,6 +232,7 @@ func (c *comparison) sortedIndexes() {
 	}
 	for i, text := range []string{
 		"SELECT b, a FROM app.t WHERE id = 10 LIMIT 2 OFFSET 0", "SELECT b AS x, a FROM app.t t WHERE t.id = 11",
+		"SELECT t.b, u.b FROM app.t t JOIN app.t u ON u.id = t.a WHERE t.id IN (1, 2, 3, 5, 8) AND u.a <> 2 ORDER BY 1",
 		"SELECT b FROM app.t t WHERE a = 2 ORDER BY b LIMIT 5", "SELECT a, b FROM app.t t ORDER BY a DESC, b LIMIT 50",
 	} {
 		s := trial{Step: Step{Statement: text}, sql: true, sqlValues: true, node: i % len(c.nodes), level: consistency.Quorum}

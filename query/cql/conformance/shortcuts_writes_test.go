@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 )
 
 // In oneRowStatements, @ is the schema, and each # is a small random number.
@@ -74,4 +76,66 @@ func (c *comparison) writeWithAndWithout(shortcut *fault.Shortcut, text string) 
 		c.t.Errorf("seed %d: %s\nfast %q\nslow %q", c.seed, text, fast, slow)
 	}
 	return fast
+}
+
+// singleKeys writes by keys of all sizes, with and without the shortcut. The limit on a clustering key is on the sum of
+// its values, however they are given.
+func (c *comparison) singleKeys() {
+	defer fault.SingleKey.Switch(true)
+	long := "'" + strings.Repeat("a", 40_000) + "'"
+	var answers [2][]string
+	for i := range answers {
+		fault.SingleKey.Switch(i == 1)
+		c.must("CREATE TABLE keys (k text, l int, a text, b text, v int, PRIMARY KEY ((k, l), a, b)) " +
+			"WITH CLUSTERING ORDER BY (a DESC, b ASC)")
+		random := rand.New(rand.NewPCG(c.seed, 1))
+		for n := range 150 {
+			text := shortcuttest.Pick(random, "INSERT INTO keys (k, l, a, b, v) VALUES (#, 1, #, #, @)",
+				"UPDATE keys SET v = @ WHERE k = # AND l = 1 AND a = # AND b = #",
+				"UPDATE keys SET v = @ WHERE k = # AND l = 1 AND a = # AND b IN (#, #)",
+				"UPDATE keys SET v = @ WHERE k = # AND l IN (1, 2) AND a IN (#, #) AND b = #",
+				"DELETE FROM keys WHERE k = # AND l = 1 AND a = # AND b > #")
+			for strings.Contains(text, "#") {
+				text = strings.Replace(text, "#", shortcuttest.Pick(random, "''", "'a'", "'b'", "'c'", long, long, "null"), 1)
+			}
+			_, err := c.ask(&trial{Step: Step{Statement: strings.ReplaceAll(text, "@", strconv.Itoa(n))}, level: consistency.All})
+			answers[i] = append(answers[i], fmt.Sprintf("%d: %.200v", n, err))
+		}
+		rows, err := c.ask(&trial{Step: Step{Statement: "SELECT token(k, l), v FROM keys"}, level: consistency.All})
+		if err != nil || len(rows) < 10 {
+			c.t.Fatal(rows, err)
+		}
+		answers[i] = append(answers[i], strings.Join(rows, ", "))
+		c.must("DROP TABLE keys")
+	}
+	for n, slow := range answers[0] {
+		if fast := answers[1][n]; fast != slow {
+			c.t.Errorf("seed %d:\nfast %s\nslow %s", c.seed, fast, slow)
+		}
+	}
+}
+
+// wholeTerms writes to two tables with sorted indexes, to one of them without the shortcut, and reads by the indexes.
+// REQUIRES: the schemas of writeWithAndWithout don't exist.
+func (c *comparison) wholeTerms() {
+	write := func(text string) { c.writeWithAndWithout(fault.WholeTerms, text) }
+	write("CREATE SCHEMA @")
+	write("CREATE TABLE @.one (k int PRIMARY KEY, a int, b int)")
+	write("CREATE TABLE @.two (k int PRIMARY KEY, a int, b int)")
+	write("CREATE INDEX ON @.one (a DESC)")
+	write("CREATE INDEX ON @.two (a, b)")
+	random := rand.New(rand.NewPCG(c.seed, 1))
+	for range 80 {
+		text := shortcuttest.Pick(random, "INSERT INTO T VALUES (#, nullif(#, 0), #) ON CONFLICT DO NOTHING",
+			"INSERT INTO T (k, b) VALUES (#, #) ON CONFLICT DO NOTHING", "UPDATE T SET a = nullif(#, 0), b = # WHERE k = #",
+			"UPDATE T SET a = # WHERE k = #", "UPDATE T SET b = # WHERE k = #", "DELETE FROM T WHERE k = #")
+		for strings.Contains(text, "#") {
+			text = strings.Replace(text, "#", strconv.Itoa(random.IntN(3)), 1)
+		}
+		table := shortcuttest.Pick(random, " @.one ", " @.two ")
+		write(strings.Replace(text, " T ", table, 1))
+		for _, condition := range []string{"a IS NULL", "a = 1", "a = 2 AND b = " + strconv.Itoa(random.IntN(3))} {
+			write("SELECT * FROM" + table + "WHERE " + condition + " ORDER BY k")
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -136,7 +137,8 @@ const (
 // TryFill has Write store its rows in a table at once if it can, and reports that.
 func (w *RowWriter) TryFill(t *schema.Table, how Filling) bool {
 	b, ok := w.x.cluster.(Buffered)
-	w.fills = ok && (how == FillsAndCounts || how == FillsTable && w.FreshKeys) && b.MayFill(t)
+	w.fills = ok && (how == FillsAndCounts || how == FillsTable && w.FreshKeys) && b.MayFill(t) &&
+		fault.FilledTables.Take()
 	return w.fills
 }
 

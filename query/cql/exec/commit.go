@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -276,7 +277,8 @@ func Restamp(m *row.Mutation, stamp int64) (row.Mutation, error) {
 
 // RestampInPlace is Restamp for a mutation whose rows and their bytes nobody else uses.
 func RestampInPlace(m *row.Mutation, stamp int64) (err error) {
-	if len(m.Header) > 0 || slices.ContainsFunc(m.Rows, func(e row.Entry) bool { return len(e.Fragment) == 0 }) {
+	isEmpty := func(e row.Entry) bool { return len(e.Fragment) == 0 }
+	if len(m.Header) > 0 || slices.ContainsFunc(m.Rows, isEmpty) || !fault.SoleTimestamp.Take() {
 		*m, err = Restamp(m, stamp)
 		return err
 	}
@@ -289,7 +291,7 @@ func RestampInPlace(m *row.Mutation, stamp int64) (err error) {
 }
 
 func restampRow(v row.View, stamp int64) []byte {
-	if stamped := v.WithTimestamp(stamp); stamped != nil {
+	if stamped := v.WithTimestamp(stamp); stamped != nil && fault.SoleTimestamp.Take() {
 		return stamped
 	}
 	b := builders.Get().(*row.Builder)

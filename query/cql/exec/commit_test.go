@@ -2,6 +2,8 @@ package exec
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"strings"
 	"testing"
@@ -9,6 +11,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -66,4 +70,23 @@ func TestRestamp(t *testing.T) {
 			t.Errorf("%s: got %v, want %v: %v", name, got, c.want, err)
 		}
 	}
+}
+
+func TestRowsWithOneTimestampAreRestampedAsOthersAre(t *testing.T) {
+	shortcuttest.Compare(t, fault.SoleTimestamp, 2000, func(random *rand.Rand) string {
+		var b row.Builder
+		b.Delete(shortcuttest.Pick(random, row.NoDeletion, row.NoDeletion, row.NoDeletion, 1))
+		for range random.IntN(4) {
+			c := shortcuttest.Pick(random, row.Cell{Value: []byte("v")}, row.Cell{Path: []byte("p")},
+				row.Cell{Expiry: 60, TTL: 5}, row.Cell{Expiry: 70, TTL: 9}, row.Cell{Kind: row.Tombstone},
+				row.Cell{Kind: row.ComplexTombstone})
+			c.Column, c.Timestamp = shortcuttest.Pick[row.ColumnID](random, 1, 2, 300), shortcuttest.Pick[int64](random, 5, 5, 5, 6)
+			b.Add(c)
+		}
+		m := row.Mutation{Rows: []row.Entry{{Fragment: b.Append(nil)}}}
+		copied, err := Restamp(&m, 100)
+		given := fmt.Sprintf("%x: %x, %v", m.Rows, copied.Rows, err) // Restamp has left m as it was.
+		err = RestampInPlace(&m, 200)
+		return fmt.Sprintf("%s, in place %x, %v", given, m.Rows, err)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -210,6 +211,9 @@ func (r *Relation) multiply(env *Env, n int) (int, error) {
 // Single gives the partition where each column is restricted by one value, which is the hot path; false: that is not so. It doesn't look at token()
 // relations.
 func (w *Where) Single(env *Env) (p Partition, ok bool, err error) {
+	if !fault.SingleKey.Allowed() {
+		return p, false, nil
+	}
 	var fixed [8][]byte
 	values := fixed[:0]
 	for _, r := range w.Keys {
@@ -312,7 +316,7 @@ func (w *Where) Slices(env *Env) (out []storeapi.Slice, empty bool, err error) {
 	if len(w.Clustering) == 0 {
 		return nil, false, nil
 	}
-	point, rest, err := w.point(env)
+	point, size, rest, err := w.point(env)
 	if err != nil {
 		return nil, false, err
 	}
@@ -327,7 +331,7 @@ func (w *Where) Slices(env *Env) (out []storeapi.Slice, empty bool, err error) {
 	for i := range rest {
 		r := &rest[i]
 		if !r.Slice() {
-			if prefixes, err = w.extend(env, r, prefixes); err != nil || len(prefixes) == 0 {
+			if prefixes, size, err = w.extend(env, r, prefixes, size); err != nil || len(prefixes) == 0 {
 				return nil, true, err
 			}
 			continue
@@ -362,7 +366,7 @@ func (w *Where) Row(env *Env) (key []byte, ok bool, err error) {
 	if len(w.Clustering) == 0 {
 		return []byte{}, true, nil
 	}
-	key, rest, err := w.point(env)
+	key, _, rest, err := w.point(env)
 	return key, err == nil && len(rest) == 0, err
 }
 
@@ -378,31 +382,31 @@ func (w *Where) restricted() (n int) {
 func exactly(key []byte) []byte { return append(slices.Clone(key), 0) }
 
 // point encodes the leading columns that are restricted by a plain = each, which is the hot path; rest are the
-// restrictions after them.
-func (w *Where) point(env *Env) (key []byte, rest []Restriction, err error) {
-	rest, sum := w.Clustering, 0
+// restrictions after them. size is the number of bytes in the values.
+func (w *Where) point(env *Env) (key []byte, size int, rest []Restriction, err error) {
+	rest = w.Clustering
 	for len(rest) > 0 {
 		r := rest[0].Relations[0]
-		if r.Op != cql.Eq || len(r.Columns) != 1 || r.Operand.Whole != nil {
+		if r.Op != cql.Eq || len(r.Columns) != 1 || r.Operand.Whole != nil || !fault.SingleKey.Take() {
 			break
 		}
 		v, err := value(env, r.Operand.Parts[0], r.Columns[0])
 		if err != nil {
-			return nil, nil, err
+			return nil, 0, nil, err
 		}
-		if sum += len(v); sum > schema.MaxKey {
-			return nil, nil, at(rest[0].Relations[0].text, "The sum of all clustering columns is too long (%d > %d)", sum, schema.MaxKey)
+		if size += len(v); size > schema.MaxKey {
+			return nil, 0, nil, longClustering(r, size)
 		}
 		if key == nil {
 			key = make([]byte, 0, 16*len(rest)+len(v))
 		}
 		col := r.Columns[0]
 		if key, err = col.Type.AppendKey(key, v, col.Desc); err != nil {
-			return nil, nil, at(r.text, "Invalid value for column %s: %v", col.Name, err)
+			return nil, 0, nil, at(r.text, "Invalid value for column %s: %v", col.Name, err)
 		}
 		rest = rest[1:]
 	}
-	return key, rest, nil
+	return key, size, rest, nil
 }
 
 // place is where a clustering column is restricted.
@@ -415,14 +419,18 @@ func (w *Where) place(position int) cql.Node {
 	return cql.Pos{}
 }
 
-// extend appends each value that r allows to each prefix; sorted, each once.
-func (w *Where) extend(env *Env, r *Restriction, prefixes [][]byte) ([][]byte, error) {
+// extend appends each value that r allows to each prefix; sorted, each once. size is the number of bytes in the values
+// of the longest prefix, which it returns for the results.
+func (w *Where) extend(env *Env, r *Restriction, prefixes [][]byte, size int) ([][]byte, int, error) {
 	points, err := r.Relations[0].points(env)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	if n := len(prefixes) * len(points); n > MaxProduct {
-		return nil, tooMany(r.Relations[0], n)
+		return nil, 0, tooMany(r.Relations[0], n)
+	}
+	if size += longestTuple(points); size > schema.MaxKey {
+		return nil, 0, longClustering(r.Relations[0], size)
 	}
 	out := make([][]byte, 0, len(prefixes)*len(points))
 	for _, p := range prefixes {
@@ -432,7 +440,7 @@ func (w *Where) extend(env *Env, r *Restriction, prefixes [][]byte) ([][]byte, e
 				err = env.Charge(2 * len(key)) // as the start and the end of a slice
 			}
 			if err != nil {
-				return nil, err
+				return nil, 0, err
 			}
 			out = append(out, key)
 		}
@@ -441,7 +449,23 @@ func (w *Where) extend(env *Env, r *Restriction, prefixes [][]byte) ([][]byte, e
 		slices.SortFunc(out, bytes.Compare)
 		out = slices.CompactFunc(out, bytes.Equal)
 	}
-	return out, nil
+	return out, size, nil
+}
+
+// longestTuple returns the most bytes that the values of one tuple have together.
+func longestTuple(tuples [][][]byte) (longest int) {
+	for _, values := range tuples {
+		size := 0
+		for _, v := range values {
+			size += len(v)
+		}
+		longest = max(longest, size)
+	}
+	return longest
+}
+
+func longClustering(r *Relation, size int) error {
+	return at(r.text, "The sum of all clustering columns is too long (%d > %d)", size, schema.MaxKey)
 }
 
 // encode appends clustering values from a position on to a copy of prefix.

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
@@ -171,4 +174,39 @@ func TestParseGetAgreesWithEncodingJSON(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %v", request, got, ok, want)
 		}
 	}
+}
+
+func TestUsualGetItemsAreDecodedAsOthersAre(t *testing.T) {
+	members := []string{
+		`"TableName": "a"`, `"TableName":"\u0062"`, `"tablename": "c"`, `"TableName": null`, `"TableName": "\ud800"`,
+		`"Key": {"p": {"N": "1.0"}}`, `"Key":{"q":{"S":"}"}}`, `"Key": {}`, `"Key": null`, `"Key": {"p": {}}`,
+		`"ConsistentRead": true`, `"ConsistentRead":false`, `"ConsistentRead": null`,
+	}
+	shortcuttest.Compare(t, fault.UsualGetItem, 2000, func(random *rand.Rand) string {
+		list := make([]string, random.IntN(4))
+		for i := range list {
+			list[i] = shortcuttest.Pick(random, members...)
+		}
+		request := []byte("{" + strings.Join(list, shortcuttest.Pick(random, ",", " ,\n\t")) + "}")
+		var usual, other struct {
+			TableName      string
+			Key            Item
+			ConsistentRead bool
+		}
+		var ok bool
+		if usual.TableName, usual.Key.Value, usual.ConsistentRead, ok = ParseGet(request); ok {
+			return fmt.Sprintf("%s: %#v, %v", request, usual, nil)
+		}
+		err := json.Unmarshal(request, &other)
+		return fmt.Sprintf("%s: %#v, %v", request, other, err)
+	})
+}
+
+func TestPlainStringsAreReadAndWrittenAsOthersAre(t *testing.T) {
+	shortcuttest.Compare(t, fault.PlainStrings, 2000, func(random *rand.Rand) string {
+		text := shortcuttest.Text(random, 5, "a", "abcdefg", "é", "\x7f", "\u2028", `\"`, `\\`, `\n`, `\u001f`, "/")
+		p := parser{`"` + text + `"}`}
+		s, err := p.text("S")
+		return fmt.Sprintf("%q: %q %q %v %q", text, s, p.rest, err, appendQuoted(nil, s))
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
@@ -78,7 +79,7 @@ func ParseGet(request []byte) (table string, key Value, consistent, ok bool) {
 		}
 		ok = ok && err == nil
 	}
-	return table, key, consistent, ok
+	return table, key, consistent, ok && fault.UsualGetItem.Take()
 }
 
 // parser reads text that encoding/json has found to be valid, so it need not check commas and colons.
@@ -104,7 +105,7 @@ func (p *parser) text(of string) (s string, err error) {
 		return "", malformed("The value of %s must be a JSON string", of)
 	}
 	end := 1 + strings.IndexByte(p.rest[1:], '"')
-	if s = p.rest[1:end]; strings.IndexByte(s, '\\') < 0 {
+	if s = p.rest[1:end]; strings.IndexByte(s, '\\') < 0 && fault.PlainStrings.Take() {
 		p.rest = p.rest[end+1:]
 		return s, nil
 	}
@@ -349,7 +350,7 @@ func appendScalar(dst []byte, v Value) []byte {
 // appendQuoted is jsontree.AppendQuoted, but copies text that needs no escapes at once.
 func appendQuoted(dst []byte, s string) []byte {
 	start := len(dst)
-	if dst = append(append(dst, '"'), s...); needsEscapes(dst[start+1:]) {
+	if dst = append(append(dst, '"'), s...); needsEscapes(dst[start+1:]) || !fault.PlainStrings.Take() {
 		return jsontree.AppendQuoted(dst[:start], s)
 	}
 	return append(dst, '"')

@@ -1,6 +1,7 @@
 package lineproto
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 )
 
 // describe returns one text for each line.
@@ -172,4 +175,24 @@ func FuzzParser(f *testing.F) {
 			t.Fatalf("cut at %d: %q, whole: %q", n, parts, whole)
 		}
 	})
+}
+
+func TestShortNumbersAreReadAsByStrconv(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 20_000 {
+		pieces := []string{"0", "7", "922337203", "6854775807", "6854775808", "999999", ".", "-", "e"}
+		text := []byte(shortcuttest.Pick(random, "-", "0", "9", ".") + shortcuttest.Text(random, 4, pieces...) +
+			shortcuttest.Pick(random, "", "i", "u", "i,", " "))
+		var got, want Field
+		end, err := number(&got, text, 0)
+		wantEnd, wantErr := anyNumber(&want, text, 0)
+		if !errors.Is(err, wantErr) || err == nil && (end != wantEnd || got.Kind != want.Kind || got.Bits != want.Bits) {
+			t.Fatalf("%s: got %v, %v; want %v, %v", text, got, err, want, wantErr)
+		}
+		if n, end, err := integer(text, 0); err == nil {
+			if want, err := strconv.ParseInt(string(text[:end]), 10, 64); err != nil || n != want {
+				t.Fatalf("%s as a time: got %d; want %d, %v", text, n, want, err)
+			}
+		}
+	}
 }

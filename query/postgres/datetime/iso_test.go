@@ -5,27 +5,20 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 )
 
-// A trailing blank sends a text to the tokenizer.
 func TestISOTimestampsReadAsTheirTokensDo(t *testing.T) {
-	random, fast := rand.New(rand.NewPCG(1, 1)), 0
-	for range 20_000 {
-		text := []byte(fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d.%07d", random.IntN(1+random.IntN(10_000)), random.IntN(14),
-			random.IntN(33), random.IntN(26), random.IntN(62), random.IntN(62), random.IntN(1e7)))
+	shortcuttest.Compare(t, fault.ISOTimestamps, 10_000, func(random *rand.Rand) string {
+		text := fmt.Appendf(nil, "%04d-%02d-%02d %02d:%02d:%02d.%07d", random.IntN(1+random.IntN(10_000)), random.IntN(14),
+			random.IntN(33), random.IntN(26), random.IntN(62), random.IntN(62), random.IntN(1e7))
 		if text = text[:18+random.IntN(10)]; random.IntN(5) == 0 {
 			text[random.IntN(len(text))] = "0-:. T+z"[random.IntN(8)]
 		}
-		if new(reading).readISO(string(text)) {
-			fast++
-		}
-		got, err := ParseInstant(string(text), Session{Zone: time.UTC})
-		want, wantErr := ParseInstant(string(text)+" ", Session{Zone: time.UTC})
-		if got != want || (err == nil) != (wantErr == nil) {
-			t.Fatalf("%q: got %d, %v; want %d, %v", text, got, err, want, wantErr)
-		}
-	}
-	if fast < 5000 {
-		t.Errorf("only %d texts took the fast path", fast)
-	}
+		parse := shortcuttest.Pick(random, ParseInstant, ParseTimestamp, ParseDate, ParseClock)
+		value, err := parse(string(text), Session{Zone: time.FixedZone("", 3600)})
+		return fmt.Sprintf("%q: %d, %v", text, value, err)
+	})
 }

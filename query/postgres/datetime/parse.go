@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Session is what the meaning of a text depends on.
@@ -100,7 +102,7 @@ func (r *reading) timestamp(text, typeName string) (int64, error) {
 }
 
 func (r *reading) read(text string) error {
-	if r.readISO(text) {
+	if fault.ISOTimestamps.Allowed() && r.readISO(text) && fault.ISOTimestamps.Take() {
 		return r.finish()
 	}
 	tokens, err := tokenize(text)

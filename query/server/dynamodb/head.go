@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // usualHeaders are the headers that the AWS SDKs send. Transfer-Encoding must not be among them.
@@ -69,7 +71,7 @@ func (p *requestReader) readUsual() bool {
 		return false
 	}
 	r := &p.request
-	if r.Host == "" || r.ContentLength == 0 {
+	if r.Host == "" || r.ContentLength == 0 || !fault.UsualHeaders.Take() {
 		return false
 	}
 	_, _ = p.in.Discard(len(requestLine) + len(lines) + len(headEnd)) // they are buffered

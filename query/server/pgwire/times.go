@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/datetime"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -68,7 +69,7 @@ func decodeTime(b []byte, isText bool, from, to *types.Type, in eval.Input) (val
 	} else {
 		value, err = timeFromBinary(b, from)
 	}
-	if err != nil || from.Equal(to) {
+	if err != nil || from.Equal(to) && fault.PlainParameters.Take() {
 		return value, err
 	}
 	value, err = eval.CastValueIn(value, from, to, in.Zone)

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -116,10 +117,10 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 	if b == nil {
 		return nil, nil
 	}
-	if value := decodeInteger(b, oid, format, to); value != nil {
+	if value := decodeInteger(b, oid, format, to); value != nil && fault.PlainParameters.Take() {
 		return value, nil
 	}
-	if oid == pgtype.TextOID && to == types.VarcharType && to.Validate(b) == nil {
+	if oid == pgtype.TextOID && to == types.VarcharType && to.Validate(b) == nil && fault.PlainParameters.Take() {
 		return bytes.Clone(b), nil
 	}
 	b, oid = asPlainParameter(b, oid, format)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -143,7 +144,7 @@ type lineState struct{ quoted, escaped bool }
 // scanLine returns how many bytes of a chunk belong to the line.
 func (r *Reader) scanLine(chunk []byte, s *lineState) int {
 	o := r.o
-	if n, ok := r.plainLine(chunk, *s); ok {
+	if n, ok := r.plainLine(chunk, *s); ok && fault.CopyLines.Take() {
 		return n
 	}
 	for i, c := range chunk {
@@ -220,6 +221,7 @@ func (r *Reader) drain() error {
 // split decodes the line's fields in place.
 func (r *Reader) split(isRow bool) (err error) {
 	r.fields = r.fields[:0]
+	mayBePlain := fault.CopyLines.Allowed()
 	for rest, more := r.row, true; more; {
 		i := len(r.fields)
 		if i == len(r.o.Columns) {
@@ -230,12 +232,12 @@ func (r *Reader) split(isRow bool) (err error) {
 		var n int
 		if r.o.csv {
 			var quoted bool
-			if field, n, quoted, err = r.o.csvField(rest); err != nil {
+			if field, n, quoted, err = r.o.csvField(rest, mayBePlain); err != nil {
 				return err
 			}
 			null = string(field) == r.o.null && (quoted && r.o.forceNull[i] || !quoted && !r.o.forceNotNull[i])
 		} else {
-			field, n, null = r.o.textField(rest)
+			field, n, null = r.o.textField(rest, mayBePlain)
 		}
 		if null && isRow {
 			field = nil
@@ -249,11 +251,11 @@ func (r *Reader) split(isRow bool) (err error) {
 }
 
 // csvField decodes the first field of a line, and returns its length there.
-func (o *Options) csvField(line []byte) (field []byte, n int, quoted bool, err error) {
+func (o *Options) csvField(line []byte, mayBePlain bool) (field []byte, n int, quoted bool, err error) {
 	if n = bytes.IndexByte(line, o.delimiter); n < 0 {
 		n = len(line)
 	}
-	if bytes.IndexByte(line[:n], o.quote) < 0 {
+	if bytes.IndexByte(line[:n], o.quote) < 0 && mayBePlain {
 		return line[:n], n, false, nil
 	}
 	field, n = line[:0], 0
@@ -276,8 +278,8 @@ func (o *Options) csvField(line []byte) (field []byte, n int, quoted bool, err e
 }
 
 // textField decodes the first field of a line, and returns its length there.
-func (o *Options) textField(line []byte) (field []byte, n int, null bool) {
-	plain := true
+func (o *Options) textField(line []byte, mayBePlain bool) (field []byte, n int, null bool) {
+	plain := mayBePlain
 	for ; n < len(line) && line[n] != o.delimiter; n++ {
 		if line[n] == '\\' && n+1 < len(line) {
 			n, plain = n+1, false

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
 )
 
 // readAll returns the rows with their line numbers, and then the error.
@@ -40,4 +43,18 @@ func TestRowsDoNotDependOnHowTheirBytesArrive(t *testing.T) {
 	if rows < 3000 {
 		t.Errorf("only %d rows were read", rows)
 	}
+}
+
+func TestPlainLinesAreReadAsOthersAre(t *testing.T) {
+	shortcuttest.Compare(t, fault.CopyLines, 3000, func(random *rand.Rand) string {
+		o := &Options{Columns: []string{"x", "y"}, csv: random.IntN(2) == 0, delimiter: ',', quote: '"'}
+		o.escape, o.null = shortcuttest.Pick[byte](random, '"', '\\'), shortcuttest.Pick(random, "", "a", `\N`)
+		o.forceNull, o.forceNotNull = []bool{true, false}, []bool{false, true}
+		text := "a,b\n"
+		for i := range 6 {
+			text += shortcuttest.Text(random, 2, "a", "a", "b", "\"\n\"", `""`, "\\\n", `","`, `\`, `\N`, "\r", `"`)
+			text += ",\n"[i%2:][:1]
+		}
+		return fmt.Sprintf("CSV %v, %q: %q", o.csv, text, readAll(o, strings.NewReader(text)))
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 )
@@ -25,7 +26,7 @@ var (
 func (q *query) keyTasks(node *sql.Scan, keys *sql.Keys) []task {
 	values := keys.Values
 	if keys.WholeKeys && node.Sought() && len(values) > 1 && len(values) <= fewKeys && node.Table.Series == nil &&
-		q.alone() {
+		q.alone() && fault.FewKeys.Take() {
 		return []task{{key: values[0], moreKeys: values[1:]}}
 	}
 	list := make([]task, len(values))

@@ -320,7 +320,8 @@ func (q *query) classified(ctx context.Context) context.Context {
 // mostAhead returns how many tasks may be under way.
 func (s *scan) mostAhead(todo []task) int {
 	nodes := len(s.Cluster.View().Ring.Nodes())
-	if len(todo) == 1 && todo[0].key != nil || nodes == 1 && len(todo) > 0 && len(todo) <= fewKeys && len(todo[0].key) > 0 {
+	few := len(todo) == 1 && todo[0].key != nil || nodes == 1 && len(todo) > 0 && len(todo) <= fewKeys && len(todo[0].key) > 0
+	if few && fault.FewKeys.Allowed() {
 		return 1
 	}
 	return min(maxAhead, 2*s.workers.cores*nodes)
@@ -472,7 +473,8 @@ var fewRows = sizes.Vary("distributed.fewRows", 64, 1)
 
 // reduce applies the scan's conditions and its Reduction to a page. A few rows that stay on this node are only filtered.
 func (s *scan) reduce(x *eval.Run, t *task, p *page) []*eval.Batch {
-	if t.key == nil || p.batch == nil || p.read > fewRows || s.node.Group != nil || eval.AnyEffects(s.node.Where...) {
+	if t.key == nil || p.batch == nil || p.read > fewRows || s.node.Group != nil || eval.AnyEffects(s.node.Where...) ||
+		!fault.FewRows.Take() {
 		return operators.Collect(x, s.cutoff.Apply(s.node.Reduce(p.rows(t.Sieves))), t.Need)
 	}
 	if b := x.Where(s.node.Where, p.batch.Sifted(t.Sieves), t.Need); b.N > 0 {

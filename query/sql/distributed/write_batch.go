@@ -5,6 +5,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // batchedChange changes the rows of an UPDATE or DELETE many at a time.
@@ -16,7 +17,8 @@ type batchedChange struct {
 
 // possible reports whether the rows are known to differ and to keep their keys, and are enough to change together.
 func (b batchedChange) possible() bool {
-	return b.write.Kind != "INSERT" && b.write.NewKey == nil && b.query.writer.CanBatch(b.write.Table, b.rows.N)
+	return b.write.Kind != "INSERT" && b.write.NewKey == nil && b.query.writer.CanBatch(b.write.Table, b.rows.N) &&
+		fault.BatchedChanges.Take()
 }
 
 // run is query.change for such rows.

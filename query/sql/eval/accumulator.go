@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/big"
 	"math/bits"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Accumulator is one aggregate of all groups. The common aggregates have arrays indexed by the group, and take a batch
@@ -19,6 +21,9 @@ type Accumulator interface {
 
 // NewAccumulator returns the fastest accumulator for a call, without any groups.
 func NewAccumulator(c *Call) Accumulator {
+	if !fault.GroupArrays.Take() {
+		return &states{call: c}
+	}
 	switch c.Name {
 	case "count":
 		return &counts{takesAll: len(c.Args) == 0}

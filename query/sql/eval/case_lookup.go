@@ -1,6 +1,9 @@
 package eval
 
-import "github.com/nodedb/nodedb/vnodes/base/sizes"
+import (
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
+)
 
 // longCase is the number of branches from which a CASE may be worth a hash table. An ORM's bulk update has a branch
 // for each row, WHEN id = constant, and is evaluated one row at a time.
@@ -12,7 +15,7 @@ func firstBranch(x *Run, e *Expr, b *Batch) int {
 		return 0
 	}
 	branches := lookupTable(x, e, nil, func() map[string]int { return branchesByValue(x, e) })
-	if branches == nil {
+	if branches == nil || !fault.LongCase.Take() {
 		return 0
 	}
 	if at, ok := branches[string(AppendKey(nil, x.EvalAll(e.Args[0].Args[:1], b), 0))]; ok {

@@ -1,8 +1,14 @@
 package eval
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"sync"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/fault/shortcuttest"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 func TestRunsOfAQueryHashAListOnce(t *testing.T) {
@@ -26,4 +32,26 @@ func TestRunsOfAQueryHashAListOnce(t *testing.T) {
 	if few, many := allocations(100), allocations(1000); many > 2*few {
 		t.Errorf("a run allocates %v times with 100 values, and %v times with 1,000", few, many)
 	}
+}
+
+func TestALongCaseTakesTheFirstBranchThatHolds(t *testing.T) {
+	shortcuttest.Compare(t, fault.LongCase, 500, func(random *rand.Rand) string {
+		of := shortcuttest.Pick(random, types.DoubleType, decimal, types.VarcharType)
+		draw := func() *Expr {
+			text := shortcuttest.Pick(random, "", "0", "-0", "1", "1.0", "NaN", fmt.Sprint(random.IntN(20)))
+			if text == "" || text == "NaN" && of == decimal {
+				return Constant(of, nil)
+			}
+			return Constant(of, Parse(of, text).Value(0))
+		}
+		subject, row := Column(0, "a", of), &Batch{N: 1, Cols: []*Vector{draw().Value}}
+		var branches []*Expr
+		for i := range int64(longCase) {
+			branches = append(branches, Compare("=", subject, draw()), Integer(i))
+		}
+		x := &Run{Ctx: t.Context(), Pool: &Pool{}}
+		defer x.Close()
+		e := Form(OpCase, bigint, append(branches, Integer(-1))...)
+		return fmt.Sprintf("%x: branch %d of %s", row.Cols[0].Value(0), x.Eval(e, row).I[0], e)
+	})
 }

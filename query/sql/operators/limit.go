@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Limit skips Offset rows and gives Count, of all or of each value of Per. Both are bigints, or nil, and are the same
@@ -88,7 +89,7 @@ func (l *Limit) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 			return
 		}
 	}
-	if !varies && len(l.Per) == 0 && l.Ties == nil {
+	if !varies && len(l.Per) == 0 && l.Ties == nil && fault.PlainLimit.Take() {
 		between(RowsOf(x, l.Input, need), fixed.from, fixed.to, yield)
 		return
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -28,7 +29,7 @@ func (s *Sort) Shape() Shape {
 // Rows implements Node.
 func (s *Sort) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) {
 	top, keys := unlimited, eval.KeysOf(s.Order)
-	if s.Top != nil && len(s.Top.Per) == 0 {
+	if s.Top != nil && len(s.Top.Per) == 0 && fault.SortTop.Take() {
 		_, top = s.Top.bounds(x)
 	}
 	held, a := &eval.Batch{}, eval.Account{Run: x}

@@ -10,6 +10,7 @@ import "sync/atomic"
 // the whole process. Safe for concurrent use.
 type Shortcut struct {
 	name  string
+	local bool
 	mode  atomic.Uint32
 	taken atomic.Int64
 }
@@ -21,11 +22,13 @@ const (
 	off
 )
 
-// Shortcuts lists all shortcuts. TestShortcutsChangeNoAnswer (query/cql/conformance) fails unless it takes each of them.
+// Shortcuts lists all shortcuts. TestShortcutsChangeNoAnswer (query/cql/conformance) fails unless it takes each of them
+// that is not local.
 var Shortcuts []*Shortcut
 
 // The shortcuts of reads, in CQL and below SQL.
 var (
+	SingleKey         = newShortcut("single-key")         // a key with one value for each column is encoded without a product of lists
 	CountInPlace      = newShortcut("count-in-place")     // a replica counts rows instead of sending them
 	ColumnPicking     = newShortcut("column-picking")     // a replica sends the selected values instead of rows
 	RowLayouts        = newShortcut("row-layouts")        // columns are found by the layout of an earlier row
@@ -46,6 +49,7 @@ var (
 	ReplicaAggregates = newShortcut("replica-aggregates") // they also send partial aggregates instead of rows
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
+	OnlyTerm          = newShortcut("only-term")          // the one term of a row in a sorted index is built in reused memory
 	TagFilter         = newShortcut("tag-filter")         // replicas skip series by their tags
 	VectorSketches    = newShortcut("vector-sketches")    // rounded vectors rule rows out
 	VectorIndex       = newShortcut("vector-index")       // an approximate index finds the nearest rows; exact for tiny tables
@@ -78,6 +82,11 @@ var (
 	PackedGroups      = newShortcut("packed-groups")      // a group reads a cached block without making vectors of it
 	FixedPoint        = newShortcut("fixed-point")        // decimals are computed as 64-bit integers
 	CompareInPlace    = newShortcut("compare-in-place")   // numbers are compared with a constant without a copy
+	FewKeys           = newShortcut("few-keys")           // a sole node reads a few keys in one task, or without goroutines
+	FewRows           = newShortcut("few-rows")           // a few rows that were read by key are filtered without operators
+	PlainLimit        = newShortcut("plain-limit")        // a constant LIMIT counts rows without groups
+	SortTop           = newShortcut("sort-top")           // a sort keeps only the rows that its LIMIT can reach
+	GroupArrays       = newShortcut("group-arrays")       // the common aggregates have arrays instead of a state for each group
 )
 
 // PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
@@ -95,6 +104,63 @@ var LayerFiles = newShortcut("layer-files")
 // SoleReplica is the shortcut of Paxos rounds: the only replica accepts and commits in one step.
 var SoleReplica = newShortcut("sole-replica")
 
+// WholeTerms is the shortcut of sorted indexes: a write that has all columns of an index does not read its row.
+var WholeTerms = newShortcut("whole-terms")
+
+// BatchedChanges is the shortcut of UPDATE and DELETE: many rows are locked, read and written together.
+var BatchedChanges = newShortcut("batched-changes")
+
+// FilledTables is the shortcut of schema changes: the rows of a new or rewritten table are stored without locks or reads.
+var FilledTables = newShortcut("filled-tables")
+
+// The local shortcuts. A test of their own package compares each with its slow path, by shortcuttest.Compare.
+// TestEachShortcutIsCompared (node/harness/structure) fails for one that has no such test.
+var (
+	PlainParameters = newLocal("plain-parameters") // a PostgreSQL value that has its column's type is not cast
+	CopyLines       = newLocal("copy-lines")       // COPY finds lines and fields without quotes or escapes by searching
+	ISOTimestamps   = newLocal("iso-timestamps")   // a timestamp in ISO form is read without tokens
+	ValueRuns       = newLocal("value-runs")       // the values of a CQL batch or result row are read in one loop
+	UsualHeaders    = newLocal("usual-headers")    // the headers of the AWS SDKs are parsed without net/http
+	UsualGetItem    = newLocal("usual-get-item")   // a GetItem is decoded without reflection
+	PlainStrings    = newLocal("plain-strings")    // an item's JSON strings without escapes are copied
+	PlainLines      = newLocal("plain-lines")      // the end of a CSV row without quotes is found by searching
+	PlainFields     = newLocal("plain-fields")     // common values of a file are converted into shared memory
+	PlainNumbers    = newLocal("plain-numbers")    // digits with at most a sign and a point are not searched for separators
+	WholeRows       = newLocal("whole-rows")       // an import writes a row with one timestamp without grouping its cells
+	KeptColumns     = newLocal("kept-columns")     // a restore does not rebuild a row whose columns keep their ids
+	AscendingWrites = newLocal("ascending-writes") // writes in token order are not searched for repeated partitions
+	SoleTimestamp   = newLocal("sole-timestamp")   // a row with one timestamp gets another without being rebuilt
+	WholeFragments  = newLocal("whole-fragments")  // a fragment that replaces or updates a row is merged without decoding
+	PlainCells      = newLocal("plain-cells")      // cells that have only a value are validated without decoding
+	LongCase        = newLocal("long-case")        // a CASE with many constants finds its branch in a hash table
+)
+
+// These shortcuts have no switch of their own, because most run for each value of a loop and cost as little as asking a
+// switch. The named test compares each with a slow path or a model. TestEachShortcutIsCompared looks for the tests.
+//
+//	coordinator/acceptor     TestNoStoredRoundIsFilteredOut                  a Bloom filter of Paxos state
+//	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
+//	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
+//	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
+//	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
+//	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
+//	query/transaction        TestATreeFindsKeysFromBeforeAndAfterItsFilter   a Bloom filter of buffered partitions
+//	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
+//	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
+//	vnodes/storage           TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
+//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              pages of samples, for PromQL
+//	vnodes/types             TestSmallNumbersAgreeWithBigOnes                varints and decimals of 64 bits
+//	vnodes/types             TestTextsInKeysAreReadInPlaceAsByCopy           texts without escapes in keys
+//	vnodes/vector/vecmath    TestDotEqualsThePortableCode                    SIMD
+//	vnodes/vector/vecmath    TestSumsEqualThePortableCode                    SIMD
+//	vnodes/vector/vecmath    TestAboveEqualsThePortableCode                  SIMD
+
+func newLocal(name string) *Shortcut {
+	s := newShortcut(name)
+	s.local = true
+	return s
+}
+
 func newShortcut(name string) *Shortcut {
 	s := &Shortcut{name: name}
 	Shortcuts = append(Shortcuts, s)
@@ -103,6 +169,9 @@ func newShortcut(name string) *Shortcut {
 
 // String is the shortcut's name.
 func (s *Shortcut) String() string { return s.name }
+
+// IsLocal reports whether the shortcut is compared in its own package, and not by random statements.
+func (s *Shortcut) IsLocal() bool { return s.local }
 
 // Take reports whether the shortcut is on, and counts a use for a test that watches. Call it last in a condition.
 func (s *Shortcut) Take() bool {
