@@ -15,20 +15,20 @@ import (
 // mostlyPlain returns a row whose cells are mostly values with one timestamp.
 func mostlyPlain(random *rand.Rand, longest int) []byte {
 	var b Builder
-	b.Delete(shortcuttest.Pick(random, NoDeletion, NoDeletion, NoDeletion, random.Int64N(6)))
-	at := random.Int64N(6)
+	b.Delete(shortcuttest.Pick(random, NoDeletion, NoDeletion, NoDeletion, random.Int64N(3)))
+	at := random.Int64N(3)
 	for _, column := range shortcuttest.Pick(random, []ColumnID{0, 1, 2}, []ColumnID{0, 1, 2}, []ColumnID{1}, []ColumnID{2, 256}) {
 		c := Cell{Column: column, Timestamp: at, Value: []byte(shortcuttest.Text(random, 2, "a", "b"))}
-		switch random.IntN(20) {
-		case 0, 1:
-			c.Timestamp = random.Int64N(6)
-		case 2:
-			c.Expiry, c.TTL = 60, 5
-		case 3:
-			c.Kind, c.Value = Tombstone, nil
-		case 4:
-			c.Path = []byte("p")
+		switch random.IntN(24) {
+		case 0, 1, 2, 3, 4:
+			c.Timestamp = random.Int64N(3)
 		case 5:
+			c.Expiry, c.TTL = 60, 5
+		case 6:
+			c.Kind, c.Value = Tombstone, nil
+		case 7:
+			c.Path = []byte("p")
+		case 8:
 			c.Value = make([]byte, shortcuttest.Pick(random, 254, 254, 254, longest))
 		}
 		b.Add(c)
@@ -37,7 +37,7 @@ func mostlyPlain(random *rand.Rand, longest int) []byte {
 }
 
 func TestWholeFragmentsAreMergedAsTheirCellsAre(t *testing.T) {
-	shortcuttest.Compare(t, fault.WholeFragments, 5000, func(random *rand.Rand) string {
+	shortcuttest.Compare(t, fault.WholeFragments, 10_000, func(random *rand.Rand) string {
 		fragments := make([][]byte, shortcuttest.Pick(random, 2, 2, 3))
 		for i := range fragments {
 			fragments[i] = mostlyPlain(random, dominantBytes)
