@@ -23,7 +23,7 @@ func (p *parser) checks(column string) (list []Check) {
 			p.next()
 			k.Name = p.name("the name of the constraint").Name
 		}
-		list = append(list, k)
+		list = add(p, list, k)
 	}
 	return list
 }

@@ -86,7 +86,7 @@ func (p *parser) tableItem(st *CreateTable) {
 		return
 	}
 	if u, ok := p.uniqueConstraint(); ok {
-		st.Unique = append(st.Unique, u)
+		st.Unique = add(p, st.Unique, u)
 		return
 	}
 	c := p.columnDef()
@@ -102,7 +102,7 @@ func (p *parser) tableItem(st *CreateTable) {
 		st.PartitionKey = []Ident{c.Name}
 		c.Checks = append(c.Checks, p.checks(c.Name.Name)...)
 	}
-	st.Columns = append(st.Columns, c)
+	st.Columns = add(p, st.Columns, c)
 }
 
 func (p *parser) onlyKey(st *CreateTable) {
@@ -120,7 +120,7 @@ func (p *parser) primaryKey(st *CreateTable) {
 		st.PartitionKey = []Ident{p.name("a column")}
 	}
 	for p.accept(",") {
-		st.Clustering = append(st.Clustering, p.name("a column"))
+		st.Clustering = add(p, st.Clustering, p.name("a column"))
 	}
 	p.expect(")")
 }
@@ -163,7 +163,7 @@ func (p *parser) tableProperty(st *CreateTable) {
 		st.CompactStorage = true
 	case p.at("CLUSTERING") && p.peek().sym == "ORDER":
 		p.expect("CLUSTERING", "ORDER", "BY", "(")
-		p.list(func() { st.Order = append(st.Order, p.ordering(false)) })
+		p.list(func() { st.Order = add(p, st.Order, p.ordering(false)) })
 		p.expect(")")
 	default:
 		st.Options = p.tableOption(st.Options)
@@ -277,7 +277,7 @@ func (p *parser) userType() Name {
 func (p *parser) createType(at Pos) Statement {
 	st := &CreateType{Pos: at, IfNotExists: p.ifNotExists(), Type: p.userType()}
 	p.expect("(")
-	p.looseList(func() { st.Fields = append(st.Fields, p.columnDef()) })
+	p.looseList(func() { st.Fields = add(p, st.Fields, p.columnDef()) })
 	p.expect(")")
 	return st
 }
@@ -324,13 +324,13 @@ func (p *parser) alterTable(st *AlterTable) {
 			c.Static = p.accept("STATIC")
 			c.Declaration = p.declaration()
 			c.Mask, c.Checks = p.mask(), p.checks(c.Name.Name)
-			st.Add = append(st.Add, c)
+			st.Add = add(p, st.Add, c)
 		})
 	case p.accept("DROP", "COMPACT", "STORAGE"):
 		st.DropCompact = true
 	case p.accept("DROP"):
 		st.DropIfExists = p.ifExists()
-		p.maybeBracketed(func() { st.Drop = append(st.Drop, p.name("a column")) })
+		p.maybeBracketed(func() { st.Drop = add(p, st.Drop, p.name("a column")) })
 		if p.accept("USING") {
 			p.expect("TIMESTAMP")
 			st.DropTimestamp = p.number("a timestamp in microseconds")
@@ -426,7 +426,7 @@ func (p *parser) renames() []Rename {
 		r := Rename{From: p.name("a name")}
 		p.expect("TO")
 		r.To = p.name("a name")
-		rs = append(rs, r)
+		rs = add(p, rs, r)
 		if !p.accept("AND") {
 			return rs
 		}

@@ -155,7 +155,7 @@ func (p *parser) update(at Pos) Statement {
 	st := &Update{Pos: at, Table: p.qualified("a table")}
 	p.using(&st.Using, true)
 	p.expect("SET")
-	p.list(func() { st.Set = append(st.Set, p.assignment()) })
+	p.list(func() { st.Set = add(p, st.Set, p.assignment()) })
 	p.compatible(st.Set)
 	p.expect("WHERE")
 	st.Where = p.where()
@@ -250,7 +250,7 @@ func (p *parser) sameColumn(a *Assignment) {
 func (p *parser) delete(at Pos) Statement {
 	st := &Delete{Pos: at}
 	if !p.at("FROM") {
-		p.list(func() { st.Targets = append(st.Targets, p.deleteTarget()) })
+		p.list(func() { st.Targets = add(p, st.Targets, p.deleteTarget()) })
 	}
 	p.expect("FROM")
 	st.Table = p.qualified("a table")
@@ -371,7 +371,7 @@ func (p *parser) orderBy() (list []Ordering) {
 			return
 		}
 		positions[o.Column.Name] = len(list)
-		list = append(list, o)
+		list = add(p, list, o)
 	})
 	return list
 }

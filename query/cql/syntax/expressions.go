@@ -455,7 +455,7 @@ func (p *parser) udtLiteral(at Pos, sc scope) Expr {
 		f := FieldValue{Name: p.name("a field")}
 		p.expect(":")
 		f.Value = p.sum(sc)
-		u.Fields = append(u.Fields, f)
+		u.Fields = add(p, u.Fields, f)
 	})
 	p.expect("}")
 	return u

@@ -84,7 +84,7 @@ func (p *parser) createFunction(at Pos, replace bool) Statement {
 		p.aggregate(st)
 		return st
 	}
-	st.Args = p.argTypes(func() { st.ArgNames = append(st.ArgNames, p.name("an argument")) })
+	st.Args = p.argTypes(func() { st.ArgNames = add(p, st.ArgNames, p.name("an argument")) })
 	if st.CalledOnNull = p.accept("CALLED"); !st.CalledOnNull {
 		p.expect("RETURNS", "NULL")
 	}

@@ -10,6 +10,9 @@ import (
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
+
+	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget/budgettest"
 )
 
 // tester is what testing's and rapid's T have in common.
@@ -93,10 +96,55 @@ func FuzzParse(f *testing.F) {
 	for _, s := range seeds(f) {
 		f.Add(s)
 	}
+	for _, pattern := range budgettest.Patterns(10) {
+		f.Add(pattern)
+	}
 	f.Fuzz(func(t *testing.T, text string) {
 		checkParse(t, text)
 		checkSplit(t, text)
+		if budgettest.Drawn(text) {
+			checkCost(t, text)
+		}
 	})
+}
+
+// checkCost repeats a part of a text. What parsing it allocates, garbage included, must be in proportion to the text and
+// to what is charged.
+func checkCost(t *testing.T, pattern string) {
+	t.Helper()
+	text, m := budgettest.Amplify(pattern, 16<<10), budget.NewMeter(t.Context(), nil)
+	got := budgettest.Allocated(func() {
+		if _, err := ParseLimited(text, Limits{Memory: m}); err != nil && err.Error() == "" {
+			t.Errorf("%q: an empty error", pattern)
+		}
+	})
+	if got > 24*len(text)+4*m.Used()+256<<10 {
+		t.Errorf("%q: %d bytes are allocated and %d charged for a text of %d", pattern, got, m.Used(), len(text))
+	}
+}
+
+func TestParsingAllocatesWhatItCharges(t *testing.T) {
+	for _, pattern := range budgettest.Patterns(50) {
+		checkCost(t, pattern)
+	}
+}
+
+func TestHidingPasswordsBuildsNoLargeTree(t *testing.T) {
+	text := budgettest.Amplify("CREATE TABLE t («a int, «", 1<<20)
+	if got := budgettest.Allocated(func() { WithoutPasswords(text) }); got > 8*len(text) {
+		t.Errorf("%d bytes are allocated for a text of %d", got, len(text))
+	}
+}
+
+// One look ahead decides for all parentheses in a row. Each would otherwise read up to the same comparison.
+func TestParenthesesOfAPredicateAreCountedAtOnce(t *testing.T) {
+	for text, want := range map[string]int{"(((a = 1)))": 3, "(((a + (1)) * 2 = 1))": 2, "((a, b)) = c": 0, "((a": 0} {
+		p := parser{lex: newLexer(text)}
+		p.next()
+		if got := p.predicatesAhead(); got != want {
+			t.Errorf("%s: %d parentheses, want %d", text, got, want)
+		}
+	}
 }
 
 // TestMutations cuts, doubles and swaps tokens of good and bad statements.
@@ -143,4 +191,15 @@ func TestMutations(t *testing.T) {
 
 func TestPrintedUsingKeepsTheOrderOfBindParameters(t *testing.T) {
 	checkParse(t, "INSERT INTO t (a) VALUES (1) USING TTL ? AND TIMESTAMP ?")
+}
+
+// A list that grows allocates five times its size in all, and holds over twice its size at once.
+func TestLongListsOfLargeItemsAreCharged(t *testing.T) {
+	for _, pattern := range []string{"CREATE TABLE t («a b,«", "SELECT * FROM t WHERE «k=1 AND «", "UPDATE t SET «a=1,«"} {
+		text, m := budgettest.Amplify(pattern, 128<<10), budget.NewMeter(t.Context(), nil)
+		got := budgettest.Allocated(func() { _, _ = ParseLimited(text, Limits{Memory: m}) })
+		if got > 5*m.Used()/2 {
+			t.Errorf("%q: %d bytes are allocated and %d charged", pattern, got, m.Used())
+		}
+	}
 }

@@ -53,7 +53,7 @@ func (p *parser) createIndex(at Pos, custom bool) Statement {
 	st.Table = p.qualified("a table")
 	p.expect("(")
 	if !p.is(")") {
-		p.list(func() { st.Targets = append(st.Targets, p.indexTarget()) })
+		p.list(func() { st.Targets = add(p, st.Targets, p.indexTarget()) })
 	}
 	p.expect(")")
 	if p.accept("USING") {

@@ -23,9 +23,9 @@ type With struct {
 }
 
 // ParseWith reads the terms that follow WITH in CREATE TABLE. Errors are *Error.
-func ParseWith(terms string) (With, error) {
+func ParseWith(terms string, l Limits) (With, error) {
 	var st CreateTable
-	_, err := parseAll(terms, DefaultLimits, func(p *parser) Statement {
+	_, err := parseAll(terms, l, func(p *parser) Statement {
 		for more := true; more; more = p.accept("AND") {
 			p.tableProperty(&st)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 // parser is a recursive-descent parser with one token of lookahead; where the grammar needs more it saves and restores its place.
@@ -19,8 +20,11 @@ type parser struct {
 	limits Limits
 
 	markers []*Marker
+	tokens  int
 	depth   int
 	lets    map[string]bool // the names that are references here; nil outside the IF and the writes of a transaction
+
+	predicates int // how many parentheses in a row, from tok on, are known to enclose a predicate
 
 	wanted  [maxWanted]string // what was asked for at tok, in vain
 	nWanted int
@@ -53,12 +57,30 @@ func (p *parser) restore(s place) {
 func (p *parser) next() {
 	p.nWanted = 0
 	p.tok = p.lex.next()
-	if err := p.limits.Memory.Charge(tokenBytes); err != nil {
-		p.refuse(p.tok.pos, "", "%v", err)
+	p.charge(tokenBytes)
+	p.tokens++
+	if p.limits.Tokens > 0 && p.tokens > p.limits.Tokens {
+		p.failAt(p.tok.pos, "", fmt.Sprintf("more than %d tokens", p.limits.Tokens), "")
 	}
 	if p.tok.kind == tokenBad {
 		p.failAt(p.tok.pos, p.tok.text, p.lex.problem, "")
 	}
+}
+
+func (p *parser) charge(bytes int) {
+	if err := p.limits.Memory.Charge(bytes); err != nil {
+		p.refuse(p.tok.pos, "", "%v", err)
+	}
+}
+
+// add appends an item that is larger than what its tokens are charged. In a long list it is charged twice, because the
+// list is copied as it grows.
+func add[T any](p *parser, list []T, item T) []T {
+	const long = 256
+	if len(list) >= long {
+		p.charge(2 * int(unsafe.Sizeof(item)))
+	}
+	return append(list, item)
 }
 
 // peek is the token after tok.
@@ -269,7 +291,7 @@ func (p *parser) looseList(item func()) {
 func (p *parser) names(what string) []Ident {
 	var ids []Ident
 	p.expect("(")
-	p.list(func() { ids = append(ids, p.name(what)) })
+	p.list(func() { ids = add(p, ids, p.name(what)) })
 	p.expect(")")
 	return ids
 }

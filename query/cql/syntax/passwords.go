@@ -15,13 +15,16 @@ var (
 	dataVerbs = []string{"SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "WITH", "EXPLAIN", "VALUES", "("}
 )
 
+// maxCheckedTokens bounds the tree that WithoutPasswords builds, which no request is charged for.
+const maxCheckedTokens = 10_000
+
 // WithoutPasswords returns a statement's text for traces and logs, without the strings that follow PASSWORD. In a text
 // that doesn't parse, a password may be anywhere. Only its first keywords are kept, unless it reads or writes rows.
 func WithoutPasswords(text string) string {
 	lex := newLexer(text)
 	first := lex.next()
 	if !slices.Contains(dataVerbs, strings.ToUpper(first.text)) || roleStatement.MatchString(text) {
-		if _, err := Parse(text); err != nil {
+		if _, err := ParseLimited(text, Limits{Tokens: maxCheckedTokens}); err != nil {
 			return firstKeywords(text)
 		}
 	}

@@ -45,7 +45,7 @@ func (p *parser) conjunction() []Relation {
 // relations reads one relation, or several in parentheses.
 func (p *parser) relations(rs *[]Relation) {
 	if !p.is("(") || p.tupleAhead() {
-		*rs = append(*rs, p.relation())
+		*rs = add(p, *rs, p.relation())
 		return
 	}
 	p.enter()

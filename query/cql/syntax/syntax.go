@@ -16,6 +16,7 @@ type Limits struct {
 	Bytes   int // length of the statement; default 16 MiB
 	Depth   int // nesting of literals, expressions and types, and operators in one expression; default 100
 	Markers int // bind markers; default 65535, which is what the binary protocol can count
+	Tokens  int // for a caller without Memory; by default, only Bytes bounds them
 
 	Memory *budget.Meter // is charged for the tree; nil: it has no limit
 }

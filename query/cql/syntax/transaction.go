@@ -142,7 +142,11 @@ func (p *parser) predicate(or bool) *Predicate {
 func (p *parser) predicateTerm() *Predicate {
 	p.enter()
 	defer p.leave()
-	if p.is("(") && p.predicateAhead() {
+	if p.is("(") && p.predicates == 0 {
+		p.predicates = p.predicatesAhead()
+	}
+	if p.predicates > 0 {
+		p.predicates--
 		p.next()
 		inner := p.predicate(true)
 		p.expect(")")
@@ -167,27 +171,31 @@ func (p *parser) predicateTerm() *Predicate {
 	return x
 }
 
-// predicateAhead reports whether the parenthesis at tok encloses a predicate, and not arithmetic or a tuple.
-func (p *parser) predicateAhead() bool {
-	l := p.lex
-	for depth, last := 1, ""; depth > 0; {
-		t := l.next()
+// predicatesAhead returns how many parentheses in a row, from tok on, enclose a predicate, and not arithmetic or a tuple.
+func (p *parser) predicatesAhead() int {
+	l, enclosing := p.lex, 1
+	t := l.next()
+	for ; t.sym == "("; t = l.next() {
+		enclosing++
+	}
+	for depth, last := enclosing, ""; depth > 0; t = l.next() {
 		_, compares := comparisons[t.sym]
 		switch {
 		case t.kind == tokenEnd, t.kind == tokenBad:
-			return false
+			return 0
 		case t.sym == "<" && slices.Contains([]string{"LIST", "SET", "MAP", "TUPLE", "FROZEN", "VECTOR"}, last):
-			return false // a type hint
+			return 0 // a type hint
 		case compares, t.sym == "IS", t.sym == "IN":
-			return true
+			return enclosing
 		case t.sym == "(":
 			depth++
 		case t.sym == ")":
 			depth--
+			enclosing = min(enclosing, depth)
 		}
 		last = t.sym
 	}
-	return false
+	return 0
 }
 
 // atReference reports whether the name of a LET stands at tok, and not that of a function or its keyspace.

@@ -25,7 +25,7 @@ func (p *parser) uniqueConstraint() (u UniqueConstraint, ok bool) {
 // uniqueColumn reads UNIQUE in the definition of a column, if it comes.
 func (p *parser) uniqueColumn(st *CreateTable, column Ident) {
 	if p.acceptWord("UNIQUE") {
-		st.Unique = append(st.Unique, UniqueConstraint{Columns: []Ident{column}})
+		st.Unique = add(p, st.Unique, UniqueConstraint{Columns: []Ident{column}})
 	}
 }
 

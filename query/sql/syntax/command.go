@@ -66,7 +66,7 @@ func ParseCommand(source string) (c *Command, err *Error) {
 		return nil, nil
 	}
 	defer catch(&c, &err)
-	p := &parser{source: source}
+	p := newParser(source)
 	p.next()
 	c = &Command{Verb: strings.ToUpper(p.next())}
 	if parse(p, c); c.Query.Text == "" && p.token.kind != end {
@@ -87,11 +87,11 @@ func (p *parser) settingName() string {
 	case p.accept("session", "authorization"):
 		return "session_authorization"
 	}
-	name := p.ownName()
+	path := []string{p.ownName()}
 	for p.accept(".") {
-		name += "." + p.name()
+		path = append(path, p.name())
 	}
-	return name
+	return strings.Join(path, ".")
 }
 
 func (p *parser) setCommand(c *Command) {

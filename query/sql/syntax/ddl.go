@@ -64,9 +64,11 @@ func IsDDL(source string) bool {
 type refusal struct{ *Error }
 
 // ParseDDL reads one statement. After an error, the DDL has what was read before it.
-func ParseDDL(source string) (d *DDL, err *Error) {
+func ParseDDL(source string) (*DDL, *Error) { return newParser(source).wholeDDL() }
+
+func (p *parser) wholeDDL() (d *DDL, err *Error) {
 	d = &DDL{}
-	if len(source) > limits.Statement {
+	if len(p.source) > limits.Statement {
 		return d, &Error{Message: fmt.Sprintf("a statement may have at most %d bytes", limits.Statement)}
 	}
 	defer func() {
@@ -82,7 +84,6 @@ func ParseDDL(source string) (d *DDL, err *Error) {
 			panic(r)
 		}
 	}()
-	p := &parser{source: source}
 	p.next()
 	p.ddl(d)
 	for p.is(";") {
@@ -280,7 +281,9 @@ func (p *parser) do(d *DDL) {
 	if m == nil || duplicates[strings.ToLower(m[2])] == "" || strings.EqualFold(skip(m[1])[:min(2, len(skip(m[1])))], "do") {
 		p.refuse(noProcedures)
 	}
-	body, bad := ParseDDL(m[1])
+	inner := newParser(m[1])
+	inner.inserted = MaxValuesTokens - MaxTokens // ValuesBytes takes the body for one token
+	body, bad := inner.wholeDDL()
 	if bad != nil || len(body.Actions) > 1 || body.Roles != nil {
 		p.refuse(noProcedures)
 	}

@@ -98,7 +98,7 @@ func (p *parser) refuseFunction() {
 	if !p.is("function") && !p.is("or", "replace", "function") {
 		return
 	}
-	for before, t := p.token, p.peek(); t.kind != end && t.kind != unclosed; before, t = t, scan(p.source, t.end) {
+	for before, t := p.token, p.peek(); t.kind != end && t.kind != unclosed; before, t = t, p.scan(t.end) {
 		if before.kind == word && before.text == "language" && slices.Contains(postgresLanguages, t.text) {
 			p.refuse(noProcedures)
 		}

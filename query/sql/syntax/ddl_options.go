@@ -112,7 +112,7 @@ func (p *parser) cqlOptions(t *TableDefinition) {
 
 // readAsCQL has CQL's parser read the tokens from a place on, after a prefix.
 func (p *parser) readAsCQL(prefix string, at int) cql.With {
-	with, err := cql.ParseWith(prefix + p.source[at:p.last])
+	with, err := cql.ParseWith(prefix+p.source[at:p.last], cql.Limits{Tokens: MaxTokens}) // it may see tokens in a comment
 	if bad, ok := errors.AsType[*cql.Error](err); ok {
 		panic(&Error{Source: p.source, At: at + max(bad.Offset-len(prefix), 0), Message: bad.Reason()})
 	}

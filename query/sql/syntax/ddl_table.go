@@ -111,7 +111,7 @@ func (p *parser) createTable(d *DDL) {
 		p.refuseAny(lackingTableClauses)
 		p.refuse("a table must have at least one column")
 	}
-	if after := scan(p.source, p.peek().end).text; p.is("(") && after != "," && after != ")" {
+	if after := p.scan(p.peek().end).text; p.is("(") && after != "," && after != ")" {
 		enclosed(p, func() bool {
 			p.tableElement(t)
 			return true
@@ -238,7 +238,7 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 		case c.Default == nil && c.Identity == nil && p.accept("generated"):
 			c.Identity, c.NotNull = p.identity(), true
 		case c.Default == nil && c.Identity == nil && p.accept("default"):
-			p.ofColumn = outerCollate(p.source, p.token)
+			p.ofColumn = p.outerCollate()
 			c.Default = p.spanned(p.restricted)
 		case p.accept("primary", "key"):
 			p.setKey(t, [][]string{{c.Name}})
@@ -269,8 +269,8 @@ func (p *parser) columnDefinition(t *TableDefinition) {
 }
 
 // outerCollate returns the place of the next COLLATE of a column's definition that nothing encloses, or 0.
-func outerCollate(source string, t token) int {
-	for depth := 0; depth >= 0 && t.at < t.end; t = scan(source, t.end) {
+func (p *parser) outerCollate() int {
+	for depth, t := 0, p.token; depth >= 0 && t.at < t.end; t = p.scan(t.end) {
 		switch {
 		case t.kind != word && t.kind != symbol:
 		case t.text == "(", t.text == "[", t.text == "case":

@@ -3,6 +3,7 @@ package syntax
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -169,6 +170,7 @@ func (p *parser) marker() *Expr {
 	if i < 0 || i >= MaxMarkers {
 		p.failf("bind parameter numbers must be between 1 and %d", MaxMarkers)
 	}
+	p.markers = slices.Grow(p.markers, max(0, i+1-len(p.markers)))
 	for len(p.markers) <= i {
 		p.markers = append(p.markers, name)
 	}

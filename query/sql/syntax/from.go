@@ -99,7 +99,7 @@ func (p *parser) isKeywordBeforeTable(keyword string) bool {
 	if t.kind == word && (slices.Contains(reserved, t.text) || slices.Contains(clauses, t.text)) {
 		return false
 	}
-	after := scan(p.source, t.end).text
+	after := p.scan(t.end).text
 	return t.text == "(" || (t.kind == word || t.kind == quoted) && (after == "(" || after == "." || t.text == "rows")
 }
 

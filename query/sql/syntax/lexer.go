@@ -139,7 +139,7 @@ func isComment(s string) bool {
 // skip leaves out space and comments.
 func skip(s string) string {
 	for {
-		switch s = strings.TrimLeft(s, " \t\r\n\f"); {
+		switch s = strings.TrimLeft(s, space); {
 		case strings.HasPrefix(s, "--"), strings.HasPrefix(s, "//"):
 			_, s, _ = strings.Cut(s, "\n")
 		case strings.HasPrefix(s, "/*") && strings.Contains(s[2:], "*/"):
@@ -153,10 +153,14 @@ func skip(s string) string {
 // maxCommentDepth is how deeply comments nest.
 const maxCommentDepth = 8
 
+// maxHiddenComments is how often /* may stand in the strings and line comments of one comment. Each may begin a comment
+// whose end is searched for in the same text again.
+const maxHiddenComments = 32
+
 // afterComment skips a comment with the comments inside it. If they are not balanced, the comment ends at the first
 // */, as in CQL. What CQL reads as a string or a line comment does not count: that would hide parts of its statements.
 func afterComment(s string) string {
-	isCode := false // for CQL
+	isCode, hidden := false, 0 // isCode is for CQL
 	for i, open := 2, 1; i+1 < len(s) && open <= maxCommentDepth; i++ {
 		switch pair := s[i : i+2]; {
 		case pair == "/*":
@@ -165,26 +169,42 @@ func afterComment(s string) string {
 			if open, i, isCode = open-1, i+1, true; open == 0 {
 				return s[i+1:]
 			}
-		case isCode:
-			i += max(opaqueLength(s[i:]), 1) - 1
+		case isCode && hidden <= maxHiddenComments:
+			i += max(opaqueLength(s[i:], &hidden), 1) - 1
 		}
 	}
 	_, rest, _ := strings.Cut(s[2:], "*/")
 	return rest
 }
 
-// opaqueLength returns the length of the string, quoted name or line comment of CQL that s starts with, or 0.
-func opaqueLength(s string) int {
-	for _, quote := range []string{"'", `"`, "$$"} {
-		if rest, ok := strings.CutPrefix(s, quote); ok {
-			if inside, _, closed := strings.Cut(rest, quote); closed {
-				return len(inside) + 2*len(quote)
+// opaqueLength returns the length of the string, quoted name or line comment of CQL that s starts with, or 0. It counts
+// each /* that it passes in hidden, and returns 0 once those exceed maxHiddenComments. REQUIRES: len(s) >= 2.
+func opaqueLength(s string, hidden *int) int {
+	var from int
+	var closer string
+	switch {
+	case s[0] == '\'', s[0] == '"':
+		from, closer = 1, s[:1]
+	case s[:2] == "$$":
+		from, closer = 2, "$$"
+	case s[:2] == "--", s[:2] == "//":
+		from, closer = 2, "\n"
+	default:
+		return 0
+	}
+	for i := from; i < len(s); i++ {
+		switch {
+		case s[i] == closer[0] && strings.HasPrefix(s[i:], closer):
+			return i + len(closer)
+		case strings.HasPrefix(s[i:], "/*"):
+			*hidden++
+			if *hidden > maxHiddenComments {
+				return 0
 			}
 		}
 	}
-	if strings.HasPrefix(s, "--") || strings.HasPrefix(s, "//") {
-		line, _, _ := strings.Cut(s, "\n")
-		return len(line)
+	if closer == "\n" {
+		return len(s)
 	}
 	return 0
 }
@@ -206,7 +226,11 @@ func NameMarkers(source string) string {
 	at := 0
 	for t := scan(source, 0); t.kind != end; t = scan(source, t.end) {
 		if t.kind == marker && t.text[0] == '$' {
-			out.WriteString(source[at:t.at] + ":p")
+			if at == 0 {
+				out.Grow(len(source) + strings.Count(source, "$"))
+			}
+			out.WriteString(source[at:t.at])
+			out.WriteString(":p")
 			at = t.at + 1
 		}
 	}

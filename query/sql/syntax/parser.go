@@ -49,7 +49,7 @@ var (
 )
 
 type parser struct {
-	source   string
+	*scanner
 	token    token
 	last     int // where the token before ended
 	tokens   int
@@ -66,6 +66,8 @@ type parser struct {
 
 	ofColumn int // the place of a COLLATE that belongs to a column, and not to the DEFAULT before it
 }
+
+func newParser(source string) *parser { return &parser{scanner: &scanner{source: source}} }
 
 // catch is deferred. It turns the panic of a parser into an error without a tree.
 func catch[T any](tree **T, err **Error) {
@@ -84,7 +86,7 @@ func Parse(source string) (s *Statement, err *Error) {
 		return nil, &Error{Message: fmt.Sprintf("a statement may have at most %d bytes", limits.Statement)}
 	}
 	defer catch(&s, &err)
-	p, s := &parser{source: source}, &Statement{}
+	p, s := newParser(source), &Statement{}
 	switch p.next(); {
 	case p.accept("explain"):
 		p.explain(s)
@@ -100,7 +102,7 @@ func Parse(source string) (s *Statement, err *Error) {
 	switch {
 	case s.Copy != nil, s.View != nil && s.View.Drop:
 	case p.atTop && hasWriteVerb(source[p.token.at:]):
-		s.Write = p.write()
+		s.Write = p.writeAfter(p.with())
 	default:
 		s.Query = p.query()
 	}
@@ -198,7 +200,7 @@ func (p *parser) expected(what string) {
 func (p *parser) next() string {
 	t := p.token
 	p.evident = p.evident || t.kind == word && (slices.Contains(telling, t.text) || t.text == "select" && p.last > 0)
-	if p.last, p.token = t.end, scan(p.source, t.end); p.token.kind == unclosed {
+	if p.last, p.token = t.end, p.scan(t.end); p.token.kind == unclosed {
 		p.failf("unterminated quoted string, quoted name or comment")
 	} else if p.token.kind == badEscape {
 		p.failf("invalid escape in a string: it must give valid UTF-8 without a zero byte")
@@ -211,14 +213,14 @@ func (p *parser) next() string {
 }
 
 // peek returns the token after the next one.
-func (p *parser) peek() token { return scan(p.source, p.token.end) }
+func (p *parser) peek() token { return p.scan(p.token.end) }
 
 // is reports whether these words and symbols come next.
 func (p *parser) is(words ...string) bool {
 	t := p.token
 	for i, w := range words {
 		if i > 0 {
-			t = scan(p.source, t.end)
+			t = p.scan(t.end)
 		}
 		if t.text != w || t.kind != word && t.kind != symbol {
 			return false

@@ -87,16 +87,21 @@ func (p *parser) definition(top bool) *From {
 	if p.expect("as"); !p.accept("not", "materialized") { // either way, the rows are the same
 		p.accept("materialized")
 	}
-	if !p.is("(") || !hasWriteVerb(p.source[p.token.end:]) {
-		f.Query = p.subquery()
+	p.expect("(")
+	defer p.back(p.deeper())
+	at := p.token.at
+	with, recursive := p.with()
+	if !p.token.isWriteVerb() {
+		f.Query = p.queryAfter(at, with, recursive)
+		p.expect(")")
 		return f
 	}
-	if p.next(); !top {
+	if !top {
 		p.unsupported("a WITH clause that contains INSERT, UPDATE or DELETE must be at the top level of a SELECT, " +
 			"INSERT, UPDATE or DELETE statement")
 	}
 	stops := p.stops
-	f.Write = p.write()
+	f.Write = p.writeAfter(with, recursive)
 	p.stops, p.mayBeCQL, p.evident = stops, false, true
 	p.expect(")")
 	return f

@@ -2,18 +2,38 @@ package syntax
 
 import (
 	"regexp"
-	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
 
-var (
-	dollarTag = regexp.MustCompile(`^\$(?:[\pL_][\pL\w]*)?\$`)
-	// continuation joins two quoted strings that are separated by a line break.
-	continuation = regexp.MustCompile(`^[ \t\f]*[\r\n]\s*'`)
-	uescape      = regexp.MustCompile(`^\s*(?i:uescape)\s*'([^[:xdigit:]+'"\s])'`)
-)
+const space = " \t\r\n\f"
+
+// continuation returns the length of the space and the quote that continue a string on a later line, or 0.
+func continuation(s string) int {
+	rest := strings.TrimLeft(s, space)
+	gap := s[:len(s)-len(rest)]
+	if !strings.HasPrefix(rest, "'") || !strings.ContainsAny(gap, "\r\n") {
+		return 0
+	}
+	return len(gap) + 1
+}
+
+var escapeCharacter = regexp.MustCompile(`^'([^[:xdigit:]+'"\s])'`)
+
+// uescape returns the escape character of a U&'…' that s follows, and the length of its clause UESCAPE, if it has one.
+func uescape(s string) (escape string, n int) {
+	const keyword = "uescape"
+	rest := strings.TrimLeft(s, space)
+	if len(rest) > len(keyword) && strings.EqualFold(rest[:len(keyword)], keyword) {
+		rest = strings.TrimLeft(rest[len(keyword):], space)
+		if m := escapeCharacter.FindStringSubmatch(rest); m != nil {
+			return m[1], len(s) - len(rest) + len(m[0])
+		}
+	}
+	return `\`, 0
+}
 
 // scanQuoted reads the string or quoted name at the start of s. It returns the token's kind, value and length in s.
 // The length is 0 if s starts with something else.
@@ -21,7 +41,7 @@ func scanQuoted(s string) (kind tokenKind, value string, n int) {
 	prefix := 0
 	switch c := s[0] | 0x20; {
 	case s[0] == '$':
-		tag := dollarTag.FindString(s)
+		tag := dollarTag(s)
 		if tag == "" {
 			return end, "", 0
 		}
@@ -45,10 +65,8 @@ func scanQuoted(s string) (kind tokenKind, value string, n int) {
 	if backslashes {
 		value, ok = unescape(value)
 	} else if prefix == 2 {
-		escape := `\`
-		if m := uescape.FindStringSubmatch(s[n:]); m != nil {
-			escape, n = m[1], n+len(m[0])
-		}
+		escape, clause := uescape(s[n:])
+		n += clause
 		value, ok = unescapeUnicode(value, escape)
 	}
 	switch {
@@ -60,9 +78,34 @@ func scanQuoted(s string) (kind tokenKind, value string, n int) {
 	return text, value, n
 }
 
+// dollarTag returns the $$ or $tag$ at the start of s, or "". REQUIRES: s starts with $.
+func dollarTag(s string) string {
+	rest := strings.TrimLeftFunc(s[1:], func(r rune) bool { return isAlphanumeric(r) || unicode.IsLetter(r) })
+	if !strings.HasPrefix(rest, "$") || isDigit(rune(s[1])) {
+		return ""
+	}
+	return s[:len(s)-len(rest)+1]
+}
+
 // betweenQuotes returns the content of the quotes at the start of s, and their length. Doubled quotes become single.
 func betweenQuotes(s string, backslashes bool) (value string, n int, closed bool) {
-	var done strings.Builder
+	parts, size := 0, 0
+	n, closed = quotedParts(s, backslashes, func(part string) {
+		parts++
+		size += len(part)
+		value = part
+	})
+	if !closed || parts == 1 {
+		return value, n, closed
+	}
+	var joined strings.Builder
+	joined.Grow(size)
+	quotedParts(s, backslashes, func(part string) { joined.WriteString(part) })
+	return joined.String(), n, true
+}
+
+// quotedParts calls add with each part of what betweenQuotes returns.
+func quotedParts(s string, backslashes bool, add func(part string)) (n int, closed bool) {
 	from := 1
 	for i := 1; i < len(s); i++ {
 		if backslashes && s[i] == '\\' {
@@ -73,24 +116,25 @@ func betweenQuotes(s string, backslashes bool) (value string, n int, closed bool
 			continue
 		}
 		if i+1 < len(s) && s[i+1] == s[0] {
-			done.WriteString(s[from : i+1])
+			add(s[from : i+1])
 			i++
-		} else if gap := continuation.FindString(s[i+1:]); gap != "" && s[0] == '\'' {
-			done.WriteString(s[from:i])
-			i += len(gap)
+		} else if gap := continuation(s[i+1:]); gap > 0 && s[0] == '\'' {
+			add(s[from:i])
+			i += gap
 		} else {
-			return done.String() + s[from:i], i + 1, true
+			add(s[from:i])
+			return i + 1, true
 		}
 		from = i + 1
 	}
-	return "", 0, false
+	return 0, false
 }
 
 // digits reads up to most digits of a base, and returns their value and number.
 func digits(s string, base, most int) (value rune, n int) {
 	for ; n < min(most, len(s)); n++ {
-		d, err := strconv.ParseUint(s[n:n+1], base, 8)
-		if err != nil {
+		d := strings.IndexRune("0123456789abcdef"[:base], lowerASCII(rune(s[n])))
+		if d < 0 {
 			break
 		}
 		value = value*rune(base) + rune(d)
@@ -129,7 +173,7 @@ func (u *unescaped) result() (string, bool) {
 
 // unescape resolves the backslashes of E'…'. REQUIRES: s does not end in a lone backslash.
 func unescape(s string) (string, bool) {
-	var u unescaped
+	u := unescaped{bytes: make([]byte, 0, len(s))}
 	for {
 		plain, rest, found := strings.Cut(s, `\`)
 		if u.bytes = append(u.bytes, plain...); !found {
@@ -152,7 +196,7 @@ func unescape(s string) (string, bool) {
 
 // unescapeUnicode resolves the escapes of U&'…'.
 func unescapeUnicode(s, escape string) (string, bool) {
-	var u unescaped
+	u := unescaped{bytes: make([]byte, 0, len(s))}
 	for {
 		plain, rest, found := strings.Cut(s, escape)
 		switch u.bytes = append(u.bytes, plain...); {

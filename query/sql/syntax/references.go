@@ -29,10 +29,11 @@ func (t token) isWord(words ...string) bool { return t.kind == word && slices.Co
 var beforeStrings = slices.Concat(reserved, clauses, strings.Fields(`select distinct all and or not case when then else zone escape
 	like ilike similar to between symmetric from for in placing by both leading trailing contains key variadic`))
 
-// pathAt reads the names and dots that begin with a token, and returns the last token of them.
-func pathAt(source string, first token) (path []string, last token) {
-	last = first
-	for t := first; t.kind == word || t.kind == quoted; {
+// pathAt reads the names and dots that begin with a token, and returns the last token of them. It overwrites the buffer
+// with the names. Their number is limited like nesting, because each further name selects a field.
+func pathAt(buffer []string, source string, first token) (path []string, last token) {
+	path, last = buffer[:0], first
+	for t := first; len(path) < MaxDepth && (t.kind == word || t.kind == quoted); {
 		path, last = append(path, t.text), t
 		dot := scan(source, t.end)
 		if !dot.isSymbol(".") {
@@ -43,45 +44,81 @@ func pathAt(source string, first token) (path []string, last token) {
 	return path, last
 }
 
-// RewriteReferences calls with for each name in a text. Unless that returns nil, its result replaces the name.
+// callKind says what the word before a parenthesis means for the names inside.
+type callKind uint8
+
+const (
+	otherCall callKind = iota
+	castCall
+	sequenceCall
+)
+
+// openCalls is the stack of open parentheses. Those beyond MaxDepth, which no parser accepts, share its last place.
+type openCalls struct {
+	kinds [MaxDepth + 1]callKind
+	depth int
+}
+
+func (c *openCalls) innermost() callKind { return c.kinds[min(c.depth, MaxDepth)] }
+
+// open adds the parenthesis that follows a token.
+func (c *openCalls) open(before token) {
+	kind := otherCall
+	switch {
+	case before.isSymbol("("):
+		kind = c.innermost()
+	case before.isWord("cast"):
+		kind = castCall
+	case before.isWord("nextval", "currval", "setval"):
+		kind = sequenceCall
+	}
+	c.depth++
+	c.kinds[min(c.depth, MaxDepth)] = kind
+}
+
+func (c *openCalls) close() { c.depth = max(0, c.depth-1) }
+
+// RewriteReferences calls with for each name in a text. Unless that returns nil, its result replaces the name. with may
+// change and return the Path, but must not keep it.
 func RewriteReferences(source string, with func(Reference) (path []string)) string {
 	var out strings.Builder
-	done, calls := 0, []token{{}} // what precedes each open parenthesis
+	var calls openCalls
+	done, buffer := 0, []string(nil)
 	for before, t := (token{}), scan(source, 0); t.kind != end; before, t = t, scan(source, t.end) {
 		var r Reference
-		first, call, literal := t, calls[len(calls)-1], ""
+		first, call, literal := t, calls.innermost(), ""
 		switch {
 		case t.isSymbol("("):
-			if before.isSymbol("(") {
-				before = call
-			}
-			calls = append(calls, before)
+			calls.open(before)
 		case t.isSymbol(")"):
-			calls = calls[:max(1, len(calls)-1)]
+			calls.close()
 		case t.kind == text:
 			next := scan(source, t.end)
-			isCast := next.isSymbol("::") || next.isWord("as") && call.isWord("cast")
-			isArgument := before.isSymbol("(") && call.isWord("nextval", "currval", "setval") && !next.isSymbol("||")
+			isCast := next.isSymbol("::") || next.isWord("as") && call == castCall
+			isArgument := before.isSymbol("(") && call == sequenceCall && !next.isSymbol("||")
 			if isArgument || isCast && scan(source, next.end).isWord("regclass") {
 				r.Kind = RelationReference
 			} else if isCast && scan(source, next.end).isWord("regtype") {
 				r.Kind = TypeReference
 			}
 			if r.Kind != OtherReference {
-				r.Path, _ = pathAt(t.text, scan(t.text, 0))
+				r.Path, _ = pathAt(buffer, t.text, scan(t.text, 0))
 			}
 		default:
-			if r.Path, t = pathAt(source, t); before.isSymbol("::") || before.isWord("as") && call.isWord("cast") {
+			if r.Path, t = pathAt(buffer, source, t); before.isSymbol("::") || before.isWord("as") && call == castCall {
 				r.Kind = TypeReference
-			} else if next := scan(source, t.end); r.Path != nil && next.kind == text && !first.isWord(beforeStrings...) {
+			} else if next := scan(source, t.end); len(r.Path) > 0 && next.kind == text && !first.isWord(beforeStrings...) {
 				r.Kind, literal, t = TypeReference, source[next.at:next.end]+"::", next
 			}
 		}
-		if r.Path == nil {
+		if len(r.Path) == 0 {
 			continue
 		}
+		buffer = r.Path
 		if r.Path = with(r); r.Path != nil {
-			out.WriteString(source[done:first.at] + literal + r.text(first.kind == text))
+			out.Grow(len(source) - done)
+			out.WriteString(source[done:first.at])
+			out.WriteString(literal + r.text(first.kind == text))
 			done = t.end
 		}
 	}

@@ -51,8 +51,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 		if isSemicolon(t) && !inBatch {
 			return pieceOf(script, first, last, t.at), t.end, ""
 		}
-		if ending := last.text + " " + t.text; inBatch && last.kind == word && t.kind == word &&
-			(ending == "apply batch" || ending == "commit transaction") {
+		if last.isWord("apply") && t.isWord("batch") || last.isWord("commit") && t.isWord("transaction") {
 			inBatch = false
 		}
 	}

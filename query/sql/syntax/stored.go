@@ -13,7 +13,7 @@ func (p *parser) spanned(read func() *Expr) *Expr {
 	at := p.token.at
 	e := read()
 	for e.At, e.End = at, p.last; e.Query == nil; {
-		from, to, enclosed := inside(p.source, e.At, e.End)
+		from, to, enclosed := p.inside(e.At, e.End)
 		if !enclosed {
 			break
 		}
@@ -23,14 +23,14 @@ func (p *parser) spanned(read func() *Expr) *Expr {
 }
 
 // inside returns the place of what a pair of parentheses encloses, if the pair is all of a part of a text.
-func inside(source string, at, end int) (from, to int, enclosed bool) {
-	t := scan(source, at)
+func (p *parser) inside(at, end int) (from, to int, enclosed bool) {
+	t := p.scan(at)
 	if t.kind != symbol || t.text != "(" {
 		return 0, 0, false
 	}
-	from = scan(source, t.end).at
+	from = p.scan(t.end).at
 	for depth := 1; depth > 0 && t.end < end; {
-		if to, t = t.end, scan(source, t.end); t.kind == symbol {
+		if to, t = t.end, p.scan(t.end); t.kind == symbol {
 			depth += map[string]int{"(": 1, ")": -1}[t.text]
 		}
 	}
@@ -47,7 +47,7 @@ func ParseName(source string) (*From, *Error) { return parseWhole(source, (*pars
 
 func parseWhole[T any](source string, read func(*parser) *T) (e *T, err *Error) {
 	defer catch(&e, &err)
-	p := &parser{source: source}
+	p := newParser(source)
 	p.next()
 	if e = read(p); p.token.kind != end || p.markers != nil {
 		p.expected("the end of the text")

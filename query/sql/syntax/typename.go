@@ -154,7 +154,7 @@ func (p *parser) isTypedLiteral() bool {
 		return false
 	}
 	if p.is("pg_catalog", ".") {
-		t = scan(p.source, scan(p.source, t.end).end)
+		t = p.scan(p.scan(t.end).end)
 	}
 	const longest = 8 // tokens between the first word and the string
 	open := 0
@@ -171,7 +171,7 @@ func (p *parser) isTypedLiteral() bool {
 		if open < 0 || open == 0 && t.text == "," {
 			return false
 		}
-		t = scan(p.source, t.end)
+		t = p.scan(t.end)
 	}
 	return t.kind == text && open == 0
 }

@@ -87,18 +87,17 @@ func IsWrite(source string) bool {
 	return false
 }
 
+func (t token) isWriteVerb() bool { return t.isWord("insert", "update", "delete") }
+
 // hasWriteVerb reports whether a text begins with INSERT, UPDATE or DELETE, with or without WITH.
 func hasWriteVerb(source string) bool {
-	isVerb := func(t token) bool {
-		return t.kind == word && (t.text == "insert" || t.text == "update" || t.text == "delete")
-	}
 	t := scan(source, 0)
 	if t.kind != word || t.text != "with" {
-		return isVerb(t)
+		return t.isWriteVerb()
 	}
-	for depth, closed := 0, false; t.kind != end && t.kind != unclosed; t = scan(source, t.end) {
+	for depth, closed := 0, false; depth >= 0 && t.kind != end && t.kind != unclosed; t = scan(source, t.end) {
 		if closed && t.text != "," && t.text != "as" {
-			return isVerb(t)
+			return t.isWriteVerb()
 		}
 		if t.kind == symbol && t.text == "(" {
 			depth++
@@ -124,9 +123,9 @@ func (s *Statement) WritesInWith() bool {
 		s.Write != nil && slices.ContainsFunc(s.Write.With, writes)
 }
 
-func (p *parser) write() *Write {
-	w := &Write{}
-	w.With, w.Recursive = p.with()
+// writeAfter reads a write whose WITH clause has been read.
+func (p *parser) writeAfter(with []*From, recursive bool) *Write {
+	w := &Write{With: with, Recursive: recursive}
 	w.Kind = strings.ToUpper(p.next())
 	p.stops = []string{"returning"}
 	p.mayBeCQL = true
