@@ -1,85 +1,90 @@
 package integration
 
 import (
-	"context"
 	"errors"
-	"runtime/metrics"
+	"os"
+	"strings"
 	"testing"
-	"time"
 
-	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/budget/budgettest"
 )
 
-var sqlSeeds = []string{
-	"SELECT time_bucket_gapfill(2, a.c), locf(last(b.v, b.at)), rate(a.c, a.at) FROM t a ASOF JOIN t b USING (k, c) GROUP BY 1",
-	"SELECT k, grouping(v), count(DISTINCT (c, d)) FROM t TABLESAMPLE SYSTEM (5) GROUP BY k, CUBE (v, (c, at))",
-	"SELECT t, unnest(l), x.* FROM t LEFT JOIN LATERAL (TABLE t ORDER BY c FETCH FIRST ROW WITH TIES) x ON (x.k, 1) > (t.k, 2)",
-	`SELECT E'\u00e9\x41', U&'\0061', $a$ $a$, l[1:k], v LIKE ANY ( SELECT v ), (ROW(k)).f1, '1'::numeric(3)[] FROM t`,
-	"SELECT k, sum(d) FILTER (WHERE v LIKE 'a%') FROM t GROUP BY 1 HAVING count(*) > $1 ORDER BY 2 DESC LIMIT 3 OFFSET 1",
-	"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5) SELECT * FROM n NATURAL JOIN t",
-	"SELECT rank() OVER (PARTITION BY k ORDER BY c ROWS BETWEEN 1 PRECEDING AND CURRENT ROW), m['a'], writetime(v) FROM t",
-	"EXPLAIN SELECT * FROM t a LEFT JOIN t b USING (k) WHERE EXISTS (SELECT 1 FROM t WHERE c = a.c) AND a.k NOT IN (1, ?)",
-	"SELECT CASE v WHEN 'a' THEN 1.5e3 ELSE nullif(d, 0) END, CAST(at AS date), extract(year FROM at + interval '1 day') FROM t",
-	"(VALUES (1, 'a'), (2, NULL)) EXCEPT ALL SELECT k, regexp_replace(v, '(a)', '\\1', 'g') FROM t",
-	"INSERT INTO t (k, c) SELECT i, i FROM generate_series(1, 3) i", "CREATE VIEW w (a) AS SELECT trim(both 'x' FROM v) FROM t",
-	"CREATE TABLE n PRIMARY KEY (k) AS SELECT k, string_agg(v, ',' ORDER BY c) FROM t, unnest(l) e GROUP BY k",
-	"SELECT $$a$$, \"q\"\"\", 0x0a, 123e4567-e89b-12d3-a456-426614174000 /* open", nest("nullif(%s, 1)", "1", 30), nest("(%s)", "1", 300),
-}
+// planningLimit is the request_memory_limit of the nodes whose allocations are compared with allowance.
+const planningLimit = 8 << 20
 
-// capped fails the test if f takes more time or memory than any input of the fuzzer's size may.
-func capped(t *testing.T, f func()) {
-	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(allocated)
-	before := allocated[0].Value.Uint64()
-	watchdog := time.AfterFunc(time.Minute, func() { panic("an input has taken a minute") })
-	defer watchdog.Stop()
-	f()
-	metrics.Read(allocated)
-	if n := allocated[0].Value.Uint64() - before; n > 1<<30 {
-		t.Errorf("an input allocated %d MiB", n>>20)
-	}
-}
-
-// FuzzSQLParse checks that any text gives a statement or an error that can be shown.
-func FuzzSQLParse(f *testing.F) {
-	for _, s := range sqlSeeds {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		capped(t, func() {
-			parsed, bad := syntax.Parse(text)
-			if (parsed == nil) == (bad == nil) || bad != nil && bad.Error() == "" {
-				t.Errorf("statement %v, error %v", parsed, bad)
-			}
-			syntax.Words(syntax.NameMarkers(text), 16)
-		})
+// allowance returns the bytes that planning a text may allocate, garbage included: some copies of the text, and of the
+// trees that the parsers make of it. Their own tests bound those. Only a text that parses may use the request's memory.
+func allowance(t *testing.T, text string) int {
+	parses := false
+	trees := budgettest.Allocated(func() {
+		m := budget.NewMeter(t.Context(), &budget.Pool{Request: planningLimit, Total: planningLimit})
+		_, badCQL := cql.ParseLimited(syntax.NameMarkers(text), cql.Limits{Memory: m})
+		_, badSQL := syntax.Parse(text)
+		_, badDDL := syntax.ParseDDL(text)
+		parses = badCQL == nil || badSQL == nil || badDDL == nil || syntax.SelectInto(text) != ""
 	})
+	const background = 2 << 20 // what the rest of the node allocates meanwhile
+	bytes := 48*len(text) + 8*trees + background
+	if parses {
+		bytes += 8 * planningLimit
+	}
+	return bytes
 }
 
-// FuzzSQLBind checks that any statement gives a plan or an error with a code, within a request's memory.
-func FuzzSQLBind(f *testing.F) {
-	for _, s := range sqlSeeds {
-		f.Add(s)
-	}
-	c := startSQL(f, 1, 1, "request_memory_limit=32MiB")[0]
-	c.must("CREATE TABLE t (k int, c int, v text, d decimal, at timestamp, l list<int>, m map<text, int>, PRIMARY KEY (k, c))")
-	catalog := c.Engine().SQL().Cluster.View().Catalog
-	f.Fuzz(func(t *testing.T, text string) {
-		parsed, bad := syntax.Parse(text)
-		if bad != nil {
-			return
-		}
-		m := budget.NewMeter(context.Background(), c.Engine().Memory())
-		defer m.Reset()
-		capped(t, func() {
-			_, err := sql.Prepare(text, parsed, &plan.Schema{Catalog: catalog, Memory: m, CompileFormula: sql.CompileFormula}, "ks", nil)
-			if _, coded := errors.AsType[*wire.Error](err); err != nil && !coded {
-				t.Errorf("an error without a code: %v", err)
+// planners returns a function for each kind of client that plans a text, and does not run it.
+func planners(t *testing.T, e *query.Engine) map[string]func(text string) error {
+	all := map[string]func(string) error{}
+	for name, language := range map[string]query.Language{"auto": query.LanguageAuto, "sql": query.LanguageSQL} {
+		for client, direct := range map[string]bool{"a driver": false, "HTTP": true} {
+			all[client+" in "+name] = func(text string) error {
+				return e.Allow(t.Context(), &query.Session{Keyspace: "ks", Language: language, Direct: direct}, text)
 			}
-		})
+		}
+		for client, postgres := range map[string]bool{"the shell": false, "psql": true} {
+			in := &settings.Session{Database: settings.DefaultDatabase, Postgres: postgres, Path: []string{"ks"}}
+			all[client+" in "+name] = func(text string) error {
+				_, err := e.PlanSQL(t.Context(), &query.Session{Keyspace: "ks", Language: language, Settings: in}, text, nil)
+				return err
+			}
+		}
+	}
+	return all
+}
+
+// FuzzSQLBind plans any text for each kind of client, with all fallbacks and hints: as it is, and sometimes with a
+// part of it repeated. It must give a plan, or an error with a code, within its allowance.
+func FuzzSQLBind(f *testing.F) {
+	for seed := range strings.Lines(string(eval.Must(os.ReadFile("../../testdata/sql/seeds.txt")))) {
+		f.Add(strings.TrimSpace(seed))
+	}
+	for _, pattern := range budgettest.Patterns(2) {
+		f.Add(pattern)
+	}
+	c := startSQL(f, 1, 1, "request_memory_limit=8MiB")[0]
+	c.must("CREATE TABLE t (k int, c int, v text, d decimal, at timestamp, l list<int>, m map<text, int>, PRIMARY KEY (k, c))")
+	f.Fuzz(func(t *testing.T, pattern string) {
+		texts := []string{pattern}
+		if budgettest.Drawn(pattern) {
+			texts = append(texts, budgettest.Amplify(pattern, 32<<10))
+		}
+		for _, text := range texts {
+			most := allowance(t, text)
+			for client, plan := range planners(t, c.Engine()) {
+				var err error
+				if got := budgettest.Allocated(func() { err = plan(text) }); got > most {
+					t.Errorf("%q from %s: %d bytes are allocated for a text of %d, want at most %d", pattern, client, got, len(text), most)
+				}
+				if _, coded := errors.AsType[*wire.Error](err); err != nil && !coded {
+					t.Errorf("%q from %s: an error without a code: %.200v", pattern, client, err)
+				}
+			}
+		}
 	})
 }

@@ -28,7 +28,10 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 	}
 	m, s, text, keyspace := st.Memory, st.names(), st.Text, st.Keyspace
 	speaksSQL := st.has(dialect.SQLDefinitions)
-	parsed, bad := syntax.ParseDDL(text)
+	parsed, bad, err := parse(m, text, syntax.ParseDDL)
+	if err != nil {
+		return nil, err
+	}
 	asSQL := func() (*plan.Plan, error) {
 		if err := m.Charge(ddlBytes * min(len(text), syntax.MaxTokens)); err != nil {
 			return nil, plan.MemoryError(err)

@@ -23,7 +23,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	if syntax.ValuesBytes(text) > 0 && syntax.IsWrite(text) { // not worth the memory of its tree
 		return nil, refusal
 	}
-	parsed, bad, err := parse(s.Memory, text)
+	parsed, bad, err := parse(s.Memory, text, syntax.Parse)
 	if err != nil || bad == nil && parsed.NeedsSQLSession() {
 		return nil, refusal
 	}

@@ -68,7 +68,7 @@ func (st *Statement) adviseSQL(err error) error {
 	if _, refused := st.withLanguageSQL().Plan(); refused != nil {
 		return err
 	}
-	if lacksWhere(text) {
+	if st.lacksWhere() {
 		advised.Message += everyRowAdvice
 		return &advised
 	}
@@ -87,7 +87,7 @@ func (st *Statement) withLanguageSQL() *Statement {
 
 // lacksWhere reports whether a statement is an UPDATE or DELETE of all rows. Its author has more likely forgotten the
 // clause than chosen the wrong language.
-func lacksWhere(text string) bool {
-	parsed, bad := syntax.Parse(text)
-	return bad == nil && parsed.Write != nil && parsed.Write.Kind != "INSERT" && parsed.Write.Where == nil
+func (st *Statement) lacksWhere() bool {
+	parsed, _, _ := parse(st.Memory, st.Text, syntax.Parse) // either error leaves no tree
+	return parsed != nil && parsed.Write != nil && parsed.Write.Kind != "INSERT" && parsed.Write.Where == nil
 }

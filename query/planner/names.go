@@ -41,7 +41,7 @@ func definesLoginName(text string) bool {
 func longNames(catalog *schema.Catalog, database, text string) map[string]bool {
 	found, databases := nameSet{}, map[string]bool{database: true}
 	syntax.RewriteReferences(text, func(r syntax.Reference) []string {
-		if len(r.Path) > 2 {
+		if len(r.Path) > 2 && (r.Path[0] == dbname.Default || catalog.HasDatabase(r.Path[0])) {
 			databases[r.Path[0]] = true
 		}
 		return nil

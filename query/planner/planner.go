@@ -37,8 +37,8 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 	}
 	st.truncateNames()
 	p, err := st.planForSession()
-	if err != nil && st.Memory.Err() == nil && len(st.Text) <= limits.Statement {
-		if create := syntax.SelectInto(st.Text); create != "" {
+	if err != nil {
+		if create := st.selectInto(); create != "" {
 			st.Text = create
 			return st.planForSession()
 		}
@@ -112,7 +112,7 @@ func (st *Statement) sqlThenCQL() (*plan.Plan, error) {
 	if syntax.IsWrite(st.Text) || st.beginsWith("copy") {
 		return st.planWrite()
 	}
-	switch parsed, bad, err := parse(st.Memory, st.Text); {
+	switch parsed, bad, err := parse(st.Memory, st.Text, syntax.Parse); {
 	case err != nil:
 		return nil, err
 	case bad == nil:
@@ -142,7 +142,7 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 }
 
 func (st *Statement) asSQL() (*plan.Plan, error) {
-	parsed, bad, err := parse(st.Memory, st.Text)
+	parsed, bad, err := parse(st.Memory, st.Text, syntax.Parse)
 	if err != nil {
 		return nil, err
 	}
@@ -152,14 +152,24 @@ func (st *Statement) asSQL() (*plan.Plan, error) {
 	return st.bind(parsed)
 }
 
-// parse is syntax.Parse within a request's memory. It returns an error if the tree might not fit.
-func parse(m *budget.Meter, text string) (*syntax.Statement, *syntax.Error, error) {
+// parse calls one of SQL's parsers within a request's memory. It returns an error if the tree might not fit.
+func parse[T any](m *budget.Meter, text string, parser func(string) (*T, *syntax.Error)) (*T, *syntax.Error, error) {
 	defer m.ReleaseTo(m.Used()) // The binder charges for the tree that it keeps.
 	if err := m.Charge(syntax.ValuesBytes(text)); err != nil {
 		return nil, nil, plan.MemoryError(err)
 	}
-	parsed, bad := syntax.Parse(text)
+	parsed, bad := parser(text)
 	return parsed, bad, nil
+}
+
+// selectInto is syntax.SelectInto within the request's memory.
+func (st *Statement) selectInto() string {
+	defer st.Memory.ReleaseTo(st.Memory.Used())
+	if len(st.Text) > limits.Statement || !st.beginsWith("select") && !st.beginsWith("with") ||
+		st.Memory.Charge(syntax.ValuesBytes(st.Text)) != nil {
+		return ""
+	}
+	return syntax.SelectInto(st.Text)
 }
 
 func (st *Statement) bind(parsed *syntax.Statement) (*plan.Plan, error) {

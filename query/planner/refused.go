@@ -26,10 +26,12 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 	if !ok || cause.Code != wire.CodeSyntax && cause.Code != wire.CodeInvalid {
 		return nil, refusal
 	}
+	create := ""
 	if cause.Code == wire.CodeSyntax {
 		if p, ok := st.planWithKeyspaceNames(); ok {
 			return p, nil
 		}
+		create = st.selectInto()
 	}
 	switch {
 	case syntax.IsWrite(st.Text):
@@ -38,8 +40,8 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 		if p, err = st.planRefusedDDL(cause); err == nil {
 			warnOfHiddenKey(p)
 		}
-	case cause.Code == wire.CodeSyntax && len(st.Text) <= limits.Statement && syntax.SelectInto(st.Text) != "":
-		st.Text = syntax.SelectInto(st.Text)
+	case create != "":
+		st.Text = create
 		p, err = st.withLanguageSQL().Plan()
 	case st.beginsWith("select"):
 		p, err = st.planFilter(cause)
@@ -84,7 +86,7 @@ var valueMistakes = []dberr.Reason{
 }
 
 func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
-	parsed, bad, err := parse(st.Memory, st.Text)
+	parsed, bad, err := parse(st.Memory, st.Text, syntax.Parse)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +111,7 @@ func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
 		advised.Message += " (" + hint + ")"
 		return nil, &advised
 	case !namesItsRows(st.Text, parsed, p):
-		return nil, askToConfirm(refusal, st.Text)
+		return nil, st.askToConfirm(refusal)
 	case isCQL && (slices.Contains(valueMistakes, refusal.Reason) || insertsConstants(parsed.Write)):
 		return nil, refusal
 	}
@@ -137,9 +139,9 @@ func insertsConstants(w *syntax.Write) bool {
 }
 
 // askToConfirm returns CQL's refusal of a write that lacks a key, and marks it for clients that can ask.
-func askToConfirm(refusal *wire.Error, text string) error {
+func (st *Statement) askToConfirm(refusal *wire.Error) error {
 	marked := *refusal
-	if marked.ConfirmSQL = true; lacksWhere(text) {
+	if marked.ConfirmSQL = true; st.lacksWhere() {
 		marked.Message += everyRowAdvice
 	} else {
 		marked.Message += " (without a complete primary key it may change any row, which only SQL allows: " +
@@ -154,8 +156,8 @@ func (st *Statement) planRefusedDDL(refusal *wire.Error) (*plan.Plan, error) {
 	if refusal.Code == wire.CodeSyntax {
 		return st.withLanguageSQL().Plan()
 	}
-	parsed, bad := syntax.ParseDDL(st.Text)
-	if bad != nil || parsed.Kind != "CREATE TABLE" && parsed.Kind != "ALTER TABLE" ||
+	parsed, bad, err := parse(st.Memory, st.Text, syntax.ParseDDL)
+	if err != nil || bad != nil || parsed.Kind != "CREATE TABLE" && parsed.Kind != "ALTER TABLE" ||
 		ddl.SpellingOf(parsed, false) == ddl.CQLOptions || !st.hasKeyspaceOf(parsed.Names) {
 		return nil, refusal
 	}

@@ -20,7 +20,7 @@ import (
 func (st *Statement) planWrite() (*plan.Plan, error) {
 	m, preferSQL := st.Memory, st.has(dialect.SQLWrites)
 	mark := m.Used()
-	parsed, bad, err := parse(m, st.Text)
+	parsed, bad, err := parse(m, st.Text, syntax.Parse)
 	if err != nil {
 		return nil, err
 	}
