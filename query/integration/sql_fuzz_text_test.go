@@ -79,7 +79,8 @@ func FuzzSQLBind(f *testing.F) {
 			for client, plan := range planners(t, c.Engine()) {
 				var err error
 				if got := budgettest.Allocated(func() { err = plan(text) }); got > most {
-					t.Errorf("%q from %s: %d bytes are allocated for a text of %d, want at most %d", pattern, client, got, len(text), most)
+					t.Errorf("%q from %s: %d bytes are allocated for a text of %d, want at most %d",
+						pattern, client, got, len(text), most)
 				}
 				if _, coded := errors.AsType[*wire.Error](err); err != nil && !coded {
 					t.Errorf("%q from %s: an error without a code: %.200v", pattern, client, err)

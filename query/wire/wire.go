@@ -4,6 +4,7 @@ package wire
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -63,7 +64,19 @@ func (e *Error) Error() string { return e.Message }
 
 // Errorf makes an error of a code.
 func Errorf(code ErrorCode, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+	return &Error{Code: code, Message: Shorten(fmt.Sprintf(format, args...))}
+}
+
+// maxMessage bounds an error's message, in bytes. A message may quote a name or a value that is as long as a statement.
+const maxMessage = 32 << 10
+
+// Shorten cuts the middle out of a message that is too long to be sent.
+func Shorten(message string) string {
+	if len(message) <= maxMessage {
+		return message
+	}
+	const kept = (maxMessage - len("…")) / 2
+	return strings.ToValidUTF8(message[:kept], "") + "…" + strings.ToValidUTF8(message[len(message)-kept:], "")
 }
 
 var codeNames = map[ErrorCode]string{
@@ -98,7 +111,8 @@ func (e *Error) InTable(keyspace, table string) *Error {
 // From makes an error of a code with the message, SQLSTATE, hint and detail of err.
 func From(code ErrorCode, err error) *Error {
 	return &Error{
-		Code: code, Message: err.Error(), State: sqlstate.Of(err), Hint: sqlstate.HintOf(err), Detail: dberr.Of(err),
+		Code: code, Message: Shorten(err.Error()), Detail: dberr.Of(err),
+		State: sqlstate.Of(err), Hint: sqlstate.HintOf(err),
 	}
 }
 

@@ -70,6 +70,7 @@ var statuses = map[wire.ErrorCode]int{
 
 func newProblem(status int, code wire.ErrorCode, detail string) *Problem {
 	name := code.String()
+	detail = wire.Shorten(detail)
 	return &Problem{
 		Type: "urn:nodedb:problem:" + strings.ReplaceAll(name, " ", "-"), Title: strings.ToUpper(name[:1]) + name[1:], Status: status, Detail: detail,
 		Code: int32(code),

@@ -33,7 +33,7 @@ func (c *conn) complain(severity string, err error) {
 		c.observeError(err, state)
 	}
 	response := &pgproto3.ErrorResponse{
-		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(err.Error()),
+		Severity: severity, SeverityUnlocalized: severity, Code: state, Message: plain(wire.Shorten(err.Error())),
 		Hint: plain(sqlstate.HintOf(err)),
 	}
 	if e, ok := errors.AsType[located](err); ok {
