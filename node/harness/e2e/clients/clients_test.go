@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, aws-tools for Chromium, OpenTofu, s5cmd and botocore's model, web for the OpenAPI document and the manual's web application, and influx for InfluxDB's; all: every one. "+
+	clientsFlag = flag.String("clients", "", "programs with Cassandra's own drivers that drive a cluster: a comma list of gocql, python, cqlsh, node, java, rust, spark, shell, dynamodb-python, dynamodb-node and dynamodb-go for DynamoDB's, postgres for PostgreSQL's, applications for programs that are built on those, s3 for S3's, aws-tools for Chromium, OpenTofu, s5cmd and botocore's model, web for the OpenAPI document and the manual's web application, influx for InfluxDB's, and values for TestDriverValues; all: every one. "+
 		"smoke: their short form; alone, of those that can be installed here, and the others are skipped, as are spark and applications, of 400 MB")
 	clientsDir = flag.String("clients-dir", filepath.Join(os.TempDir(), "nodedb-clients"), "where drivers are installed and those programs built; kept for the next run")
 )
@@ -165,7 +165,7 @@ func clientAsked(name string) (run, short bool) {
 func TestClients(t *testing.T) {
 	for _, name := range strings.Split(*clientsFlag, ",") {
 		known := slices.ContainsFunc(clients, func(c client) bool { return c.name == name })
-		if !known && !slices.Contains([]string{"", "all", "smoke", "gocql", "shell", "web"}, name) {
+		if !known && !slices.Contains([]string{"", "all", "smoke", "gocql", "shell", "web", "values"}, name) {
 			t.Fatalf("-clients %s: no such client", name)
 		}
 	}
@@ -191,6 +191,9 @@ func TestClients(t *testing.T) {
 		})
 	}
 }
+
+// longestLine of a program has room for the largest row of TestDriverValues.
+const longestLine = 16 << 20
 
 // clientRun is one program at work.
 type clientRun struct {
@@ -244,7 +247,9 @@ func (r *clientRun) start(t *testing.T, cmd *exec.Cmd) (ended func() error) {
 	}
 	go func() {
 		defer close(r.lines)
-		for s := bufio.NewScanner(out); s.Scan(); {
+		s := bufio.NewScanner(out)
+		s.Buffer(nil, longestLine)
+		for s.Scan() {
 			r.lines <- s.Text()
 		}
 		_, _ = io.Copy(io.Discard, out) // a line too long ends the scan, and must not block the program
