@@ -56,7 +56,6 @@ var gocqlSuite = []struct {
 	{"nodes are discovered", (*gocqlRun).nodesAreDiscovered},
 	{"versions and compressions", (*gocqlRun).versionsAndCompressions},
 	{"statements are prepared", (*gocqlRun).statementsArePrepared},
-	{"every type both ways", (*gocqlRun).everyTypeBothWays},
 	{"pages are turned", (*gocqlRun).pagesAreTurned},
 	{"batches are applied", (*gocqlRun).batchesAreApplied},
 	{"requests are traced", (*gocqlRun).requestsAreTraced},

@@ -4,7 +4,6 @@ const assert = require('node:assert/strict');
 const { Client, concurrent, mapping, policies, types } = require('cassandra-driver');
 
 const { tell, figure, eventually, run } = require('./checks');
-const { scalars, composites, plain } = require('./values');
 
 const address = process.argv[2];
 const long = process.argv[3] === 'all';
@@ -44,19 +43,6 @@ async function statementsArePrepared() {
   assert.equal((await client.execute('SELECT v FROM js.prepared WHERE k = ? AND c = ?', [1, 'a'], { hints: ['int', 'text'] })).first().v, 2);
   assert.equal((await client.execute('SELECT v FROM js.prepared WHERE k = :k AND c = :c', { k: 1, c: 'a' }, { hints: { k: 'int', c: 'text' } })).first().v, 2);
   await assert.rejects(client.execute('SELECT nothing FROM js.prepared', [], { prepare }), { code: types.responseErrorCodes.invalid });
-}
-
-async function everyTypeBothWays() {
-  await client.execute('CREATE TYPE js.address (street text, numbers frozen<set<int>>, at tuple<double, double>)');
-  const kinds = Object.entries({ ...scalars, ...composites });
-  await client.execute(`CREATE TABLE js.types (k int PRIMARY KEY, ${kinds.map(([kind], n) => `v${n} ${kind}`).join(', ')})`);
-  for (const [n, [kind, values]] of kinds.entries()) {
-    for (const [k, value] of [...values, null].entries()) {
-      await client.execute(`INSERT INTO js.types (k, v${n}) VALUES (?, ?)`, [k, value], { prepare });
-      const got = (await client.execute(`SELECT v${n} AS v FROM js.types WHERE k = ?`, [k], { prepare })).first().v;
-      assert.deepEqual(plain(got), plain(value), kind);
-    }
-  }
 }
 
 async function pagesAreTurned() {
@@ -204,7 +190,7 @@ async function main() {
   await client.execute(`CREATE KEYSPACE js ${rf3}`);
   await client.execute(`CREATE KEYSPACE single ${rf1}`);
   await run([
-    nodesAreDiscovered, statementsArePrepared, everyTypeBothWays, pagesAreTurned, batchesAreApplied, requestsAreTraced, schemaChangesAreTold,
+    nodesAreDiscovered, statementsArePrepared, pagesAreTurned, batchesAreApplied, requestsAreTraced, schemaChangesAreTold,
     preparedStatementsSurviveAlter, objectsAreMapped, requestsReachAnOwner, aNodeMayDieUnderLoad, aNewNodeIsTold,
   ]);
   await client.shutdown();

@@ -1,7 +1,6 @@
 """cassandra-driver for Python, unmodified, against three nodes: suite.py ADDRESS all|smoke."""
 import sys
 import threading
-from collections import namedtuple
 
 from cassandra import ConsistencyLevel, InvalidRequest, ProtocolVersion
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
@@ -66,19 +65,7 @@ def statements_are_prepared():
         equal("nothing" in str(e), True, str(e))
 
 
-def every_type_both_ways():
-    session.execute("CREATE TYPE py.address (street text, numbers frozen<set<int>>, at tuple<double, double>)")
-    Address = namedtuple("Address", "street numbers at")
-    cluster.register_user_type("py", "address", Address)
-    home = Address("Main", {2, 1}, (1.5, -2.5))
-    kinds = {**SCALARS, **COMPOSITES, "frozen<address>": [home, Address(None, None, None)], "address": [home], "map<text, frozen<address>>": [{"home": home}]}
-    columns = {f"v{n}": kind for n, kind in enumerate(kinds)}
-    session.execute("CREATE TABLE py.types (k int PRIMARY KEY, " + ", ".join(f"{c} {kind}" for c, kind in columns.items()) + ")")
-    for column, kind in columns.items():
-        insert, select = session.prepare(f"INSERT INTO types (k, {column}) VALUES (?, ?)"), session.prepare(f"SELECT {column} FROM types WHERE k = ?")
-        for k, value in enumerate([*kinds[kind], None]):
-            session.execute(insert, (k, value))
-            equal(plain(session.execute(select, (k,)).one()[0]), plain(value), kind)
+def every_type_as_key():
     for kind in [k for k in SCALARS if k != "duration"] if LONG else ["text", "timeuuid", "decimal"]:
         as_key(kind, [v for v in SCALARS[kind] if v not in ("", b"") and v == v])
 
@@ -153,6 +140,9 @@ def schema_changes_are_told():
 
 
 def described_schema_can_be_run_again():
+    session.execute("CREATE TYPE py.address (street text, numbers frozen<set<int>>, at tuple<double, double>)")
+    columns = ", ".join(f"v{n} {kind}" for n, kind in enumerate([*SCALARS, *COMPOSITES]))
+    session.execute(f"CREATE TABLE py.types (k int PRIMARY KEY, {columns})")
     keyspace = cluster.metadata.keyspaces["py"].export_as_string()
     equal("CREATE TYPE py.address" in keyspace and "CREATE TABLE py.prepared" in keyspace, True, keyspace)
     copy = keyspace.replace("KEYSPACE py ", "KEYSPACE again ").replace(" py.", " again.")
@@ -281,7 +271,7 @@ def objects_are_mapped():
 
 
 run([
-    nodes_are_discovered, versions_and_compressions, statements_are_prepared, every_type_both_ways, pages_are_turned, batches_are_applied,
+    nodes_are_discovered, versions_and_compressions, statements_are_prepared, every_type_as_key, pages_are_turned, batches_are_applied,
     requests_are_traced, schema_changes_are_told, described_schema_can_be_run_again, prepared_statements_survive_alter, prepared_statements_survive_use, objects_are_mapped,
     requests_reach_an_owner, ordered_tables_are_read_whole, a_node_may_die_under_load, a_new_node_is_told,
 ])

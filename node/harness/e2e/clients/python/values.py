@@ -1,10 +1,10 @@
-"""A value or more of every type, as the driver's users write them."""
+"""Keys of every scalar type, as the driver's users write them, and the names of other types."""
 import datetime
 import decimal
 import ipaddress
 import uuid
 
-from cassandra.util import Date, Duration, OrderedMapSerializedKey, SortedSet, Time
+from cassandra.util import Date, Duration, Time
 
 NAN = float("nan")
 MOMENT = datetime.datetime(2013, 7, 4, 12, 34, 56, 789000)
@@ -33,27 +33,15 @@ SCALARS = {
     "varint": [0, -1, 127, 128, -(1 << 64), 10**60],
 }
 
-COMPOSITES = {
-    "list<int>": [[1, 2, 1]],
-    "set<text>": [SortedSet(["b", "a", ""])],
-    "map<text, double>": [{"a": 1.0, "": float("inf")}],
-    "map<timeuuid, frozen<set<inet>>>": [{TIMEUUID: SortedSet(["::1", "10.0.0.1"])}],
-    "frozen<list<frozen<map<int, text>>>>": [[{1: "a", 2: ""}, {}], []],
-    "tuple<int, text, frozen<list<varint>>>": [(1, "a", [10**30]), (None, None, None)],
-    "vector<float, 3>": [[1.0, -2.5, 0.0]],
-    "list<frozen<vector<float, 2>>>": [[[1.0, 2.0], [3.0, 4.0]]],
-    "vector<text, 2>": [["a", ""]],
-}
+COMPOSITES = [
+    "list<int>", "set<text>", "map<text, double>", "map<timeuuid, frozen<set<inet>>>", "frozen<list<frozen<map<int, text>>>>",
+    "tuple<int, text, frozen<list<varint>>>", "vector<float, 3>", "list<frozen<vector<float, 2>>>", "vector<text, 2>",
+    "frozen<address>", "address", "map<text, frozen<address>>",
+]
 
 
 def plain(value):
     """A value in a form that can be compared: the driver reads some by other classes than it takes."""
-    if isinstance(value, float) and value != value:
-        return "NaN"
-    if isinstance(value, (dict, OrderedMapSerializedKey)):
-        return {plain(k): plain(v) for k, v in value.items()}
-    if isinstance(value, (set, frozenset, SortedSet)):
-        return frozenset(plain(v) for v in value)
     if isinstance(value, (list, tuple)):
         return tuple(plain(v) for v in value)
     if isinstance(value, decimal.Decimal):

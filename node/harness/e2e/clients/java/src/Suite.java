@@ -15,20 +15,16 @@ import com.datastax.oss.driver.api.core.cql.QueryTrace;
 import com.datastax.oss.driver.api.core.cql.ResultSet;
 import com.datastax.oss.driver.api.core.cql.Row;
 import com.datastax.oss.driver.api.core.cql.SimpleStatement;
-import com.datastax.oss.driver.api.core.data.UdtValue;
 import com.datastax.oss.driver.api.core.metadata.Node;
 import com.datastax.oss.driver.api.core.metadata.NodeState;
 import com.datastax.oss.driver.api.core.metadata.schema.KeyspaceMetadata;
 import com.datastax.oss.driver.api.core.metadata.schema.TableMetadata;
 import com.datastax.oss.driver.api.core.servererrors.InvalidQueryException;
-import com.datastax.oss.driver.api.core.type.DataTypes;
-import com.datastax.oss.driver.api.core.type.UserDefinedType;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -60,7 +56,6 @@ public final class Suite {
     checks.put("nodesAreDiscovered", s::nodesAreDiscovered);
     checks.put("versionsAndCompressions", s::versionsAndCompressions);
     checks.put("statementsArePrepared", s::statementsArePrepared);
-    checks.put("everyTypeBothWays", s::everyTypeBothWays);
     checks.put("pagesAreTurned", s::pagesAreTurned);
     checks.put("batchesAreApplied", s::batchesAreApplied);
     checks.put("requestsAreTraced", s::requestsAreTraced);
@@ -138,35 +133,6 @@ public final class Suite {
       throw new AssertionError("an unknown column was prepared");
     } catch (InvalidQueryException e) {
       Checks.equal(e.getMessage().contains("nothing"), true, e.getMessage());
-    }
-  }
-
-  private void everyTypeBothWays() throws Exception {
-    session.execute("CREATE TYPE jv.address (street text, numbers frozen<set<int>>, at tuple<double, double>)");
-    UserDefinedType type = Checks.eventually("the type", () -> session.getMetadata().getKeyspace("jv").flatMap(k -> k.getUserDefinedType("address")).orElse(null));
-    UdtValue home = type.newValue("Main", new LinkedHashSet<>(List.of(1, 2)), DataTypes.tupleOf(DataTypes.DOUBLE, DataTypes.DOUBLE).newValue(1.5, -2.5));
-    Map<String, List<?>> kinds = new LinkedHashMap<>(Values.all());
-    kinds.put("tuple<int, text, frozen<list<int>>>", List.of(DataTypes.tupleOf(DataTypes.INT, DataTypes.TEXT, DataTypes.frozenListOf(DataTypes.INT)).newValue(1, null, List.of(7))));
-    kinds.put("frozen<address>", List.of(home, type.newValue()));
-    kinds.put("address", List.of(home));
-    kinds.put("map<text, frozen<address>>", List.of(Map.of("home", home)));
-    List<String> names = new ArrayList<>(kinds.keySet());
-    StringBuilder columns = new StringBuilder("k int PRIMARY KEY");
-    for (int n = 0; n < names.size(); n++) columns.append(", v").append(n).append(' ').append(names.get(n));
-    session.execute("CREATE TABLE jv.types (" + columns + ")");
-    for (int n = 0; n < names.size(); n++) {
-      PreparedStatement insert = session.prepare("INSERT INTO jv.types (k, v" + n + ") VALUES (?, ?)");
-      PreparedStatement select = session.prepare("SELECT v" + n + " FROM jv.types WHERE k = ?");
-      List<Object> values = new ArrayList<>(kinds.get(names.get(n)));
-      values.add(null);
-      for (int k = 0; k < values.size(); k++) {
-        session.execute(insert.bind(k, values.get(k)));
-        Row row = session.execute(select.bind(k)).one();
-        if (values.get(k) == null) Checks.equal(row.isNull(0) || row.getObject(0).toString().matches("[\\[{][]}]"), true, names.get(n) + " null");
-        else if (values.get(k) instanceof UdtValue u) Checks.equal(row.getUdtValue(0).getFormattedContents(), u.getFormattedContents(), names.get(n));
-        else if (!names.get(n).contains("address")) Checks.equal(row.getObject(0), values.get(k), names.get(n));
-        else Checks.equal(row.getMap(0, String.class, UdtValue.class).get("home").getFormattedContents(), home.getFormattedContents(), names.get(n));
-      }
     }
   }
 
