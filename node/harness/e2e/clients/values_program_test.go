@@ -19,10 +19,12 @@ import (
 //	row JSON    a row that it has read, by the names of the columns
 //	do alter    after the first row of a job with Pause
 type valueDriver struct {
-	name      string
-	client    client
-	protocols []string // CQL's versions, with a compression after the space; none for a PostgreSQL driver
-	lacks     []string // columns whose types the driver can't bind
+	name   string
+	client client
+	// direct and relayed are the versions of CQL's protocol on each route, with a compression after the space. The short form
+	// takes the first of each. A PostgreSQL driver has none.
+	direct, relayed []string
+	lacks           []string // columns whose types the driver can't bind
 	// changes has an edge case of a column that the driver itself doesn't keep, and therefore doesn't get.
 	changes map[string]any
 	// refusal is the driver's own error for a page with other columns than the page before.
@@ -82,22 +84,30 @@ func valueDrivers(t *testing.T) []valueDriver {
 			run:     []string{"{dir}/" + tag},
 		}
 	}
+	versions := func(list string) []string { return strings.Split(list, ",") }
 	const scanFails = "not enough columns to scan into"
 	return []valueDriver{
-		{name: "java", client: java("CassandraJobs"), protocols: []string{"5", "4", "5 lz4"}},
+		{name: "java", client: java("CassandraJobs"), direct: versions("4,5,5 lz4"), relayed: versions("5,4,5 lz4")},
 		{name: "pgjdbc", client: java("JdbcJobs")},
 		{name: "psycopg3", client: python("postgres", "postgres_jobs.py", "psycopg3")},
 		{name: "psycopg2", client: python("postgres", "postgres_jobs.py", "psycopg2")},
 		{name: "asyncpg", client: python("postgres", "postgres_jobs.py", "asyncpg")},
-		{name: "python", client: python("python", "cassandra_jobs.py"), protocols: []string{"5 lz4", "4", "5", "3"}},
+		// On protocol 5, this driver drops the start of a segment's header if the rest has not arrived, and reports a CRC mismatch.
+		{name: "python", client: python("python", "cassandra_jobs.py"), direct: versions("5 lz4,5,4,3"), relayed: versions("4,3")},
 		{name: "node-postgres", client: node("postgres_jobs.js")},
-		{name: "node", client: node("cassandra_jobs.js"), protocols: []string{"4"}, changes: map[string]any{"c_maps": []any{}}},
+		{
+			name: "node", client: node("cassandra_jobs.js"), direct: versions("4"), relayed: versions("4"),
+			changes: map[string]any{"c_maps": []any{}},
+		},
 		{name: "pgx", client: golang("pgx"), changes: map[string]any{"c_numeric": "0.00"}},
 		{
-			name: "gocql1", client: golang("gocql1"), protocols: []string{"4"}, refusal: scanFails,
+			name: "gocql1", client: golang("gocql1"), direct: versions("4"), relayed: versions("4"), refusal: scanFails,
 			lacks: []string{"c_tuple", "c_vector", "c_text_vector", "c_vectors"},
 		},
-		{name: "gocql2", client: golang("gocql2"), protocols: []string{"5", "4"}, refusal: scanFails, lacks: []string{"c_tuple"}},
+		{
+			name: "gocql2", client: golang("gocql2"), direct: versions("4,5"), relayed: versions("5,4"),
+			refusal: scanFails, lacks: []string{"c_tuple"},
+		},
 	}
 }
 

@@ -59,7 +59,8 @@ func TestDriverValues(t *testing.T) {
 			d.client.prepare(t, *clientsFlag == "smoke")
 			r := &driverRun{valueDriver: d, node: cluster.Nodes[0], full: !short, counts: counts}
 			r.start(t, last)
-			r.checkAll(t)
+			r.checkRoute(t, "direct", r.direct)
+			r.checkRoute(t, "relay", r.relayed)
 		})
 	}
 }
@@ -153,14 +154,14 @@ type driverRun struct {
 	table   string
 	columns []valueColumn
 
-	relayed bool       // the program is connected through the relay
-	runs    int        // so far
-	written []valueRow // by the latest run that was stored correctly
+	throughRelay bool       // of the current connection
+	runs         int        // so far
+	written      []valueRow // by the latest run that was stored correctly
 }
 
 func (r *driverRun) start(t *testing.T, other *localcluster.Node) {
-	if r.protocols == nil {
-		r.own, r.protocols = postgresAccess(t, other), []string{""}
+	if r.direct == nil {
+		r.own, r.direct, r.relayed = postgresAccess(t, other), []string{""}, []string{""}
 	} else {
 		r.own = cqlAccess(t, other)
 	}
@@ -179,25 +180,21 @@ func (r *driverRun) start(t *testing.T, other *localcluster.Node) {
 	r.program = startProgram(t, &r.client)
 }
 
-// checkAll takes each protocol directly and through the relay. The short form has two connections, which share the ways.
-func (r *driverRun) checkAll(t *testing.T) {
-	connections := 2
-	if r.full {
-		connections *= len(r.protocols)
+// checkRoute runs the checks through a connection for each protocol. In the short form, the two routes share the ways.
+func (r *driverRun) checkRoute(t *testing.T, route string, protocols []string) {
+	r.throughRelay = route == "relay"
+	if !r.full {
+		protocols = protocols[:1]
 	}
-	for n := range connections {
-		protocol := r.protocols[n%len(r.protocols)]
-		if r.full {
-			protocol = r.protocols[n/2]
-		}
+	for _, protocol := range protocols {
 		each := func(check string, ways []string, f func(*testing.T, string)) {
 			for i, way := range ways {
-				if r.full || i%2 == n {
-					t.Run(strings.TrimSpace(protocol+" "+[]string{"direct", "relay"}[n%2])+"/"+check+"/"+way, func(t *testing.T) { f(t, way) })
+				if r.full || r.throughRelay == (i%2 == 1) {
+					t.Run(strings.TrimSpace(route+" "+protocol)+"/"+check+"/"+way, func(t *testing.T) { f(t, way) })
 				}
 			}
 		}
-		r.connect(t, protocol, n%2 == 1)
+		r.connect(t, protocol)
 		ways := r.program.ways
 		each("write", ways.Write, r.write)
 		each("read", slices.Concat(ways.Read, ways.First), r.read)
@@ -206,14 +203,14 @@ func (r *driverRun) checkAll(t *testing.T) {
 	}
 }
 
-func (r *driverRun) connect(t *testing.T, protocol string, relayed bool) {
+func (r *driverRun) connect(t *testing.T, protocol string) {
 	job := driverJob{Do: "connect", Host: r.node.IP, Port: r.relay.port}
-	if !relayed {
+	if !r.throughRelay {
 		job.Port, _ = strconv.Atoi(r.own.port)
 	}
 	version, compression, _ := strings.Cut(protocol, " ")
 	job.Protocol, _ = strconv.Atoi(version) // PostgreSQL's drivers have none
-	job.Compression, r.relayed = compression, relayed
+	job.Compression = compression
 	if _, err := r.program.perform(t, job, nil); err != nil {
 		t.Fatalf("connecting: %v", err)
 	}
@@ -259,7 +256,7 @@ func (r *driverRun) write(t *testing.T, way string) {
 	if _, err := r.program.perform(t, job, nil); err != nil {
 		t.Fatal(err)
 	}
-	if sent := r.relay.sent.Load() - before; r.relayed && sent < 1<<20 {
+	if sent := r.relay.sent.Load() - before; r.throughRelay && sent < 1<<20 {
 		t.Errorf("the driver sent only %d bytes through the relay", sent)
 	}
 	stored := r.own.query(t, "SELECT "+columnNames(r.columns)+" FROM "+r.table+strings.Replace(ofOneRun, "?", "'"+run+"'", 1))
@@ -366,7 +363,7 @@ func (r *driverRun) compare(t *testing.T, label string, columns []valueColumn, g
 				differences = append(differences, "row "+id+", "+d)
 			}
 		}
-		r.counts.add(r.name, label, r.relayed, len(columns))
+		r.counts.add(r.name, label, r.throughRelay, len(columns))
 	}
 	if len(got) != count {
 		t.Errorf("read %d rows, want %d", len(got), count)
