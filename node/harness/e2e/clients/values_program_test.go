@@ -71,7 +71,8 @@ func valueDrivers(t *testing.T) []valueDriver {
 	}
 	node := func(program string) client { return in(*clientNamed("node"), "node", "{dir}/"+program) }
 	java := func(class string) client {
-		c := in(*clientNamed("java"), "java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", "{dir}/"+class+":{dir}/lib/*", class)
+		path := "{dir}/" + class + ":{dir}/lib/*"
+		c := in(*clientNamed("java"), "java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", path, class)
 		c.build = [][]string{{"javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", "{dir}/lib/*", "-d", class,
 			"jobs/Jobs.java", "jobs/" + class + ".java"}}
 		return c
@@ -92,7 +93,7 @@ func valueDrivers(t *testing.T) []valueDriver {
 		{name: "psycopg3", client: python("postgres", "postgres_jobs.py", "psycopg3")},
 		{name: "psycopg2", client: python("postgres", "postgres_jobs.py", "psycopg2")},
 		{name: "asyncpg", client: python("postgres", "postgres_jobs.py", "asyncpg")},
-		// On protocol 5, this driver drops the start of a segment's header if the rest has not arrived, and reports a CRC mismatch.
+		// On protocol 5, this driver drops the start of a segment's header if the rest has not arrived yet.
 		{name: "python", client: python("python", "cassandra_jobs.py"), direct: versions("5 lz4,5,4,3"), relayed: versions("4,3")},
 		{name: "node-postgres", client: node("postgres_jobs.js")},
 		{

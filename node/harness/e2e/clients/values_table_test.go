@@ -275,7 +275,8 @@ func (t *valueType) randomValue(r *rand.Rand) any {
 // valueRows returns new rows for a run. The first have each type's edge cases, and the next has only nulls. The others are
 // random, so that no two have the same bytes, and some of them have a large value. Small rows follow each large one.
 func valueRows(r *rand.Rand, run string, columns []valueColumn, full bool) []valueRow {
-	const edgeRows = 8
+	// A pipeline of smallRows fills a connection's buffer several times, however the node and the driver are scheduled.
+	const edgeRows, smallRows = 8, 48
 	var rows []valueRow
 	add := func() valueRow {
 		id := len(rows)
@@ -293,7 +294,7 @@ func valueRows(r *rand.Rand, run string, columns []valueColumn, full bool) []val
 		rows = append(rows, row)
 		return row
 	}
-	for range edgeRows + 8 {
+	for range edgeRows + smallRows {
 		add()
 	}
 	// enlarge adds a large value to one column that can have it, or to each of them in turn.

@@ -135,8 +135,8 @@ func (a *ownAccess) create(t *testing.T, table string, columns []valueColumn) {
 func textColumn(name string) valueColumn { return valueColumn{name, anyText, "text"} }
 
 func createHaystack(t *testing.T, a *ownAccess) {
-	a.create(t, "haystack", withKey(nil, valueColumn{"tenth", anyInt, "int"}, textColumn("body")))
-	a.query(t, fmt.Sprintf("INSERT INTO haystack (run, part, id, tenth, body) SELECT 'hay', 0, n, n / %d, repeat('m', 1000) "+
+	a.create(t, "haystack", withKey(nil, valueColumn{"bundle", anyInt, "int"}, textColumn("body")))
+	a.query(t, fmt.Sprintf("INSERT INTO haystack (run, part, id, bundle, body) SELECT 'hay', 0, n, n / %d, repeat('m', 1000) "+
 		"FROM generate_series(0, %d) AS g (n)", needles, haystackRows-1))
 }
 
@@ -225,13 +225,14 @@ func columnNames(columns []valueColumn) string {
 }
 
 // formatRows returns a text for each row: its values in a format, between a prefix and a suffix.
-func (r *driverRun) formatRows(rows []valueRow, format func(*valueType, any) string, prefix, separator, suffix string) (texts []string) {
+func (r *driverRun) formatRows(rows []valueRow, format func(*valueType, any) string, prefix, between, suffix string) []string {
+	var texts []string
 	for _, row := range rows {
 		fields := make([]string, len(row))
 		for i, value := range row {
 			fields[i] = format(r.columns[i].Type, value)
 		}
-		texts = append(texts, prefix+strings.Join(fields, separator)+suffix)
+		texts = append(texts, prefix+strings.Join(fields, between)+suffix)
 	}
 	return texts
 }
@@ -286,7 +287,8 @@ func (r *driverRun) read(t *testing.T, way string) {
 		t.Fatal("no run was stored correctly")
 	}
 	statement := "SELECT " + columnNames(r.columns) + " FROM " + r.table + ofOneRun
-	r.readRows(t, "read: "+way, driverJob{Way: way, Statement: statement, Columns: r.columns, PageSize: 2 + r.random.IntN(9)}, r.written)
+	job := driverJob{Way: way, Statement: statement, Columns: r.columns, PageSize: 2 + r.random.IntN(9)}
+	r.readRows(t, "read: "+way, job, r.written)
 }
 
 func (r *driverRun) filter(t *testing.T, way string) {
@@ -294,7 +296,8 @@ func (r *driverRun) filter(t *testing.T, way string) {
 	for id := haystackRows - needles; id < haystackRows; id++ {
 		want = append(want, valueRow{"hay", "0", fmt.Sprint(id)})
 	}
-	statement := fmt.Sprint("SELECT run, part, id FROM haystack WHERE run = ? AND part = 0 AND tenth = ", haystackRows/needles-1, r.own.filter)
+	const lastOnes = "SELECT run, part, id FROM haystack WHERE run = ? AND part = 0 AND bundle = "
+	statement := fmt.Sprint(lastOnes, haystackRows/needles-1, r.own.filter)
 	r.readRows(t, "read with a filter", driverJob{Way: way, Statement: statement, Columns: keyColumns, PageSize: 4}, want)
 }
 

@@ -78,12 +78,16 @@ def with_psycopg3():
             conn.execute(insert(job, marker), row)
 
     def many(marker, job, rows):
-        for some in batches(rows):
-            conn.cursor().executemany(insert(job, marker), some)
+        conn.cursor().executemany(insert(job, marker), rows)
 
     def pipeline(job, rows):
-        with conn.pipeline(), conn.transaction():
-            singly("%s", job, rows)
+        for some in batches(rows):
+            with conn.pipeline():
+                singly("%s", job, some)
+
+    def transaction(job, rows):
+        with conn.transaction():
+            many("%s", job, rows)
 
     def copy(options, job, rows):
         with conn.cursor().copy(f"COPY {job['table']} FROM STDIN {options}") as target:
@@ -101,6 +105,7 @@ def with_psycopg3():
         write={
             "executemany": partial(many, "%s"), "executemany binary": partial(many, "%b"),
             "execute text": partial(singly, "%t"), "execute binary": partial(singly, "%b"), "pipeline": pipeline,
+            "executemany in a transaction": transaction,
             "threads": lambda job, rows: in_threads(lambda row: conn.execute(insert(job), row), rows),
             "ClientCursor": lambda job, rows: psycopg.ClientCursor(conn).executemany(insert(job), rows),
             "COPY rows": partial(copy, ""), "COPY binary": partial(copy, "(FORMAT binary)"),
