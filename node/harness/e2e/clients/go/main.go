@@ -1,5 +1,5 @@
-// This program does the jobs of TestDriverValues, which values_program_test.go describes. A build tag chooses its driver:
-// pgx, gocql1 or gocql2.
+// Package main does the jobs of TestDriverValues, which values_program_test.go describes. A build tag chooses its driver:
+// pgx, gocql1 or gocql2. Start reading at main.
 package main
 
 import (
