@@ -18,6 +18,7 @@ func TestHandshakeTellsWhoNeedsARow(t *testing.T) {
 		"Apache Cassandra Node.js Driver":              {true, true},
 		"DataStax Node.js Driver for Apache Cassandra": {true, true},
 		"Apache Cassandra Python Driver":               {true, false},
+		"github.com/apache/cassandra-gocql-driver":     {true, false},
 		"Apache Cassandra Java Driver":                 {false, false},
 	} {
 		r := dialRaw(t, address)
