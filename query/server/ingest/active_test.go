@@ -16,7 +16,7 @@ func TestQuietSeriesMakeRoomAfterAnHour(t *testing.T) {
 		token   vnodes.Token
 		refused int
 	}{{0, 1, 0}, {0, 2, 0}, {0, 3, 1}, {50, 1, 0}, {60, 3, 1}, {70, 3, 0}, {70, 2, 1}, {70, 1, 0}} {
-		w := &Writer{buffers: &buffers{series: []seriesState{{token: step.token, points: 1}}}}
+		w := &Writer{collected: &collected{series: []seriesState{{token: step.token, points: 1}}}}
 		table := &Table{w: w, schema: &schema.Table{Storage: 1}, series: []int32{0}}
 		if got := a.admit(start.Add(step.minute*time.Minute), table); got != step.refused {
 			t.Errorf("%+v: %d points are refused", step, got)
@@ -27,7 +27,7 @@ func TestQuietSeriesMakeRoomAfterAnHour(t *testing.T) {
 func TestEachSeriesIsCountedOnce(t *testing.T) {
 	a, start := activeSeries{limit: 900, tables: map[row.StorageID]*index{}}, time.Unix(1_700_000_000, 0)
 	for round := range 10 {
-		table := &Table{w: &Writer{buffers: &buffers{}}, schema: &schema.Table{Storage: 1}}
+		table := &Table{w: &Writer{collected: &collected{}}, schema: &schema.Table{Storage: 1}}
 		for i := range 100 * (round + 1) {
 			table.series, table.w.series = append(table.series, int32(i)), append(table.w.series, seriesState{token: vnodes.Token(i), points: 1})
 		}

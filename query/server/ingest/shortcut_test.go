@@ -6,7 +6,7 @@ import (
 )
 
 func TestSeriesAreFoundInAnyOrder(t *testing.T) {
-	w := &Writer{buffers: &buffers{}}
+	w := &Writer{collected: &collected{}}
 	for _, key := range []string{"m,a=1", "m,a=2", "m,a=12", "n,a=1"} {
 		w.known = append(w.known, knownSeries{key: []byte(key)})
 		w.byKey.reserve(1)
