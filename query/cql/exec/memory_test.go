@@ -26,8 +26,8 @@ func TestLargePagesEndEarlyWhileMemoryIsShort(t *testing.T) {
 				t.Fatal(err)
 			}
 			w := walk{r: &request{x: x, ctx: t.Context()}, o: &output{rows: make([]byte, c.bytes), wanted: c.wanted}}
-			if w.exhausted() != c.ends {
-				t.Errorf("%+v: the page ends: %v", c, !c.ends)
+			if ends, err := w.exhausted(); ends != c.ends || err != nil {
+				t.Errorf("%+v: the page ends: %v, %v", c, ends, err)
 			}
 		}
 	})
