@@ -505,7 +505,8 @@ func (e *Engine) batchItems(
 	items := make([]exec.BatchItem, len(sts))
 	for i := range sts {
 		items[i].Values, items[i].Unset = sts[i].Values, sts[i].Unset
-		if i > 0 && sts[i].ID != nil && sts[i].ID == sts[i-1].ID && fault.RepeatedInserts.Allowed() {
+		repeats := i > 0 && sts[i].ID != nil && sts[i-1].ID != nil && *sts[i].ID == *sts[i-1].ID
+		if repeats && fault.RepeatedInserts.Allowed() {
 			items[i].Plan = items[i-1].Plan // it was found and allowed a moment ago
 			continue
 		}

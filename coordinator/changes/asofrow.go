@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -32,7 +33,8 @@ func (r *startedRead) start() bool {
 		return false
 	}
 	log := r.table.Log
-	if !r.s.knownIndexed(outbox.Stream{Log: log.Storage, Index: log.StreamOf(r.spec.Token)}, r.at) {
+	if !r.s.knownIndexed(outbox.Stream{Log: log.Storage, Index: log.StreamOf(r.spec.Token)}, r.at) ||
+		!fault.PastRows.Take() {
 		return false
 	}
 	spec := r.versionSpec()

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -42,6 +43,30 @@ func TestAWaitingReadFindsTheOnlyReplica(t *testing.T) {
 		for i, n := range c.nodes {
 			if rows, err := n.readWaiting(consistency.One, "k"); err != nil || !slices.Equal(rows, []string{"k/1=v"}) {
 				t.Errorf("node %d: %v, %v", i, rows, err)
+			}
+		}
+	})
+}
+
+// The coordinator's own replica gets a mutation itself, and the others get its encoding.
+func TestTheOwnReplicaStoresWhatOthersDo(t *testing.T) {
+	bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
+		both := mutation("k", 1, "", 11)
+		both.Rows = append(both.Rows, mutation("k", 2, "b", 11).Rows...)
+		for i, m := range []row.Mutation{mutation("k", 1, "a", 10), both, deletion("k", 2, 12)} {
+			if err := c.nodes[0].write(consistency.All, m); err != nil {
+				t.Fatal(err)
+			}
+			var pages []string
+			for _, n := range c.nodes {
+				page, err := n.store.Read(t.Context(), &storeapi.ReadSpec{Storage: testStorage, Key: m.Key, Token: m.Token}, nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				pages = append(pages, string(page))
+			}
+			if pages[0] != pages[1] || pages[0] != pages[2] {
+				t.Errorf("after write %d, the replicas have %x", i, pages)
 			}
 		}
 	})

@@ -44,7 +44,10 @@ func TestPlainNumbersAreReadAsOthersAre(t *testing.T) {
 		isNumber := evidence.add(of, Example{Text: text})
 		r := Reading{Type: of, Decimal: shortcuttest.Pick[byte](random, 0, '.', ',')}
 		v, err := r.number(text)
-		return fmt.Sprintf("%s %q: %v %v %v %x %v", of, text, kindOf(text), isNumber, evidence, v, err != nil)
+		var guess numberGuess
+		bare, ok := guess.cutCurrency(text)
+		return fmt.Sprintf("%s %q: %v %v %v %x %v, without the currency %q: %q %v",
+			of, text, kindOf(text), isNumber, evidence, v, err != nil, guess.currency, bare, ok)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -66,7 +67,7 @@ func (n *numberGuess) add(text string) bool {
 // cutCurrency takes a currency sign off a number. Any other unit may be part of a code, and a second currency would
 // make the amounts incomparable.
 func (n *numberGuess) cutCurrency(text string) (bare string, ok bool) {
-	if isPlain(text) {
+	if isPlain(text) && fault.PlainNumbers.Take() {
 		return text, true
 	}
 	bare, unit := cutUnit(text)

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -29,7 +30,8 @@ func (st *Statement) planWrite() (*plan.Plan, error) {
 	if bad != nil || !preferSQL || mayBeCQL(parsed.Write) {
 		p, refusal = st.asCQL(syntax.NameMarkers(st.Text))
 		preferSQL = preferSQL || refusal == nil && p.QuotesMicros // in release 0.6.0, only SQL could read that
-		if refusal == nil && (bad != nil || !preferSQL || sql.MeansTheSame(parsed.Write, p)) || m.Err() != nil {
+		if refusal == nil && (bad != nil || !preferSQL || sql.MeansTheSame(parsed.Write, p) && fault.CQLWrites.Take()) ||
+			m.Err() != nil {
 			return p, refusal
 		}
 	}

@@ -3,6 +3,7 @@ package sql
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -388,18 +389,28 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	})
 }
 
+// isPlainNumber is false for a number that may be too small for a float, and for a negative zero. CQL rounds the first
+// to 0, which SQL refuses, and keeps the sign of the second.
+func isPlainNumber(text string) bool {
+	const longest = 38 // a float has the magnitude of any number of so many digits
+	isNegativeZero := strings.HasPrefix(text, "-") && strings.Trim(text, "-0.") == ""
+	return len(text) <= longest && !strings.ContainsAny(text, "eE") && !isNegativeZero
+}
+
 // isPlain reports whether both languages read a value of a column alike. They differ in arithmetic, and in the text of
 // dates and times.
 func isPlain(e *syntax.Expr, c *schema.Column) bool {
 	switch e.Kind {
 	case syntax.Marker:
 		return ColumnType(c).Equal(c.Type)
-	case syntax.Null, syntax.Number:
+	case syntax.Null:
 		return true
+	case syntax.Number:
+		return isPlainNumber(e.Text)
 	case syntax.String:
 		return c.Type.IsText()
 	case syntax.Call:
-		return e.Text == "-" && len(e.Args) == 1 && e.Args[0].Kind == syntax.Number
+		return e.Text == "-" && len(e.Args) == 1 && e.Args[0].Kind == syntax.Number && isPlainNumber("-"+e.Args[0].Text)
 	case syntax.Cast: // how the parser gives true, a UUID and a blob
 		kind := c.Type.Kind
 		return e.Args[0].Kind == syntax.String && (kind == types.Boolean || kind == types.UUID || kind == types.Timeuuid || kind == types.Blob)

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -59,7 +60,7 @@ func (r *reader) readDescending(t *table) error {
 			r.from, r.to, r.resumed = from, to, true
 		}
 		before, read, step := r.mark(), r.readWholeBehind, func() bool { return r.cur.seekLT(r.prefix) }
-		if plain && !r.resumed && len(key) == n+1 && key[n] == markerRow {
+		if plain && !r.resumed && len(key) == n+1 && key[n] == markerRow && fault.OnlyRows.Take() {
 			read, step = r.readOnlyRow, r.cur.prev
 		}
 		if err := read(); err != nil {

@@ -139,9 +139,7 @@ func (s *Session) Write(ctx context.Context, w *Write) error {
 		known := make([]*wire.Prepared, len(w.Statements))
 		for i := range known {
 			var err error
-			if i > 0 && w.Statements[i].CQL == w.Statements[i-1].CQL {
-				known[i] = known[i-1]
-			} else if known[i], err = s.prepareOn(ctx, n, c, w.Statements[i].CQL); err != nil {
+			if known[i], err = s.prepareOn(ctx, n, c, w.Statements[i].CQL); err != nil {
 				return nil, fmt.Errorf("%s: %w", w.Statements[i].CQL, err)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -141,9 +140,6 @@ func escaped(s string) (rune, bool) {
 }
 
 func unescape(s string) string {
-	if !strings.Contains(s, "_x") {
-		return s
-	}
 	out := make([]byte, 0, len(s))
 	for s != "" {
 		r, ok := escaped(s)

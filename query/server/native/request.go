@@ -1,7 +1,6 @@
 package native
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -247,14 +246,11 @@ func (r *request) runBatch() error {
 	for i := range r.batch.Statements {
 		s := &r.batch.Statements[i]
 		st := query.BatchStatement{Query: s.CQL, Values: s.Values, Unset: s.Unset}
-		if i > 0 && len(s.ID) > 0 && bytes.Equal(s.ID, r.batch.Statements[i-1].ID) {
-			st.ID = r.sts[i-1].ID
-		} else if s.ID != nil {
-			id, err := preparedID(s.ID)
-			if err != nil {
+		if s.ID != nil {
+			if _, err := preparedID(s.ID); err != nil {
 				return err
 			}
-			st.ID = &id
+			st.ID = (*[16]byte)(s.ID) // it aliases the request's body, as the values do
 		}
 		r.sts = append(r.sts, st)
 	}

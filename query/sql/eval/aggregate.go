@@ -88,12 +88,8 @@ func (s *sum) Add(args []*Vector, i int) int {
 		s.float = v.F[i]
 	case v.Class == Floats:
 		s.float = addFloats(s.float, v.F[i])
-	case v.Class == Decimals && s.exact.isNear(&v.D[i]):
-		s.exact.small += v.D[i].small
 	case v.Class == Decimals:
 		s.exact = s.exact.add(v.D[i])
-	case s.exact.large == nil && sumFits(s.exact.small, v.I[i]):
-		s.exact.small += v.I[i]
 	default:
 		s.exact = s.exact.add(Decimal{small: v.I[i]})
 	}

@@ -97,11 +97,6 @@ func (d Decimal) widen(scale int32) Decimal {
 	return decimalOf(new(big.Int).Mul(d.unscaled(), tenTo(by)), scale)
 }
 
-// isNear reports whether a sum is that of the two smalls.
-func (d *Decimal) isNear(o *Decimal) bool {
-	return d.scale == o.scale && d.large == nil && o.large == nil && sumFits(d.small, o.small)
-}
-
 func (d Decimal) add(o Decimal) Decimal {
 	if d.scale != o.scale {
 		d, o = d.widen(o.scale), o.widen(d.scale)

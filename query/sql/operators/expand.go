@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -94,7 +95,7 @@ func (e *Expand) Rows(x *eval.Run, need eval.Set, yield func(*eval.Batch) bool) 
 
 // generate emits the rows of all calls for one row of the input.
 func (e *Expand) generate(x *eval.Run, args [][]*eval.Vector, i int, emit func([]*eval.Vector, int) bool) bool {
-	if len(e.Calls) == 1 {
+	if len(e.Calls) == 1 && fault.OneCall.Take() {
 		return e.Calls[0].Rows(x, args[0], i, emit)
 	}
 	var nexts []func() ([]*eval.Vector, int, bool)

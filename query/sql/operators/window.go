@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -254,14 +255,14 @@ var shortFrame = sizes.Vary("operators.shortFrame", 32, 1)
 func (f *frames) aggregate(i int, parts frame) {
 	from, to := parts[0].from, parts[0].to
 	switch {
-	case f.running == nil || from != f.first || to < f.taken || f.Exclude != "":
+	case f.running == nil || from != f.first || to < f.taken || f.Exclude != "" || !fault.WindowFrames.Take():
 		f.running = f.Call.NewState(f.Run)
 		_, merges := f.running.(eval.MergeableState)
 		if !merges {
 			f.stateBytes.Free()
 		}
 		for _, p := range parts {
-			if merges && (from > f.from || f.Exclude != "") && p.to-p.from > shortFrame {
+			if merges && (from > f.from || f.Exclude != "") && p.to-p.from > shortFrame && fault.WindowFrames.Take() {
 				f.fromTree(p.from-f.from, p.to-f.from)
 			} else if p.from < p.to {
 				f.addRows(p.from, p.to)
@@ -288,7 +289,8 @@ func (f *frames) addRows(from, to int) {
 	f.stateBytes.Grow(bytes)
 }
 
-// fromTree folds a frame of any length in logarithmic time, by a segment tree.
+// fromTree folds a frame of any length in logarithmic time, by a segment tree. It keeps the order of the rows,
+// which decides between equal extremes.
 func (f *frames) fromTree(from, to int) {
 	n := f.to - f.from
 	take := func(s eval.AggregateState, node int) {
@@ -307,12 +309,16 @@ func (f *frames) fromTree(from, to int) {
 			take(f.tree[i], 2*i+1)
 		}
 	}
+	later := make([]int, 0, 64) // from the frame's end backwards
 	for from, to = from+n, to+n; from < to; from, to = (from+1)/2, to/2 {
 		if from%2 == 1 {
 			take(f.running, from)
 		}
 		if to%2 == 1 {
-			take(f.running, to-1)
+			later = append(later, to-1)
 		}
+	}
+	for _, node := range slices.Backward(later) {
+		take(f.running, node)
 	}
 }

@@ -29,10 +29,14 @@ func TruncateNames(source string, keep func(name string) bool) string {
 }
 
 // mayHaveLongName is much cheaper than the lexer. It looks for a long word, and for double quotes that are far apart.
+// A string may spell a name too, so it also looks for escapes, and for a quote that may continue a string.
 func mayHaveLongName(source string) bool {
 	wordStart, lastQuote := 0, -1
 	for i := range len(source) {
 		c := source[i]
+		if c == '\\' || c == '&' && i > 0 && source[i-1]|0x20 == 'u' || c == '\'' && continuation(source[i+1:]) > 0 {
+			return true
+		}
 		if c == '"' {
 			if lastQuote >= 0 && (i-lastQuote > MaxName || i-lastQuote == 1) {
 				return true

@@ -133,27 +133,12 @@ var (
 	WholeFragments  = newLocal("whole-fragments")  // a fragment that replaces or updates a row is merged without decoding
 	PlainCells      = newLocal("plain-cells")      // cells that have only a value are validated without decoding
 	LongCase        = newLocal("long-case")        // a CASE with many constants finds its branch in a hash table
+	WindowFrames    = newLocal("window-frames")    // a window's aggregate goes on from the last frame, or merges parts of a tree
+	OneCall         = newLocal("one-call")         // a single set-returning function runs without a coroutine
+	CQLWrites       = newLocal("cql-writes")       // a write that means the same in both languages gets CQL's plan
+	OnlyRows        = newLocal("only-rows")        // a descending scan reads a partition of one row without a seek
+	PastRows        = newLocal("past-rows")        // a row is read as of a time without a goroutine that waits
 )
-
-// These shortcuts have no switch of their own, because most run for each value of a loop and cost as little as asking a
-// switch. The named test compares each with a slow path or a model. TestEachShortcutIsCompared looks for the tests.
-//
-//	coordinator/acceptor     TestNoStoredRoundIsFilteredOut                  a Bloom filter of Paxos state
-//	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
-//	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
-//	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
-//	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
-//	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
-//	query/transaction        TestATreeFindsKeysFromBeforeAndAfterItsFilter   a Bloom filter of buffered partitions
-//	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
-//	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
-//	vnodes/storage           TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
-//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              pages of samples, for PromQL
-//	vnodes/types             TestSmallNumbersAgreeWithBigOnes                varints and decimals of 64 bits
-//	vnodes/types             TestTextsInKeysAreReadInPlaceAsByCopy           texts without escapes in keys
-//	vnodes/vector/vecmath    TestDotEqualsThePortableCode                    SIMD
-//	vnodes/vector/vecmath    TestSumsEqualThePortableCode                    SIMD
-//	vnodes/vector/vecmath    TestAboveEqualsThePortableCode                  SIMD
 
 func newLocal(name string) *Shortcut {
 	s := newShortcut(name)
@@ -202,3 +187,36 @@ func (s *Shortcut) Reset() {
 	s.mode.Store(unwatched)
 	s.taken.Store(0)
 }
+
+// These shortcuts have no switch of their own, because most run for each value of a loop and cost as little as asking a
+// switch. The named test compares each with a slow path or a model. TestEachShortcutIsCompared looks for the tests.
+//
+//	coordinator/acceptor     TestNoStoredRoundIsFilteredOut                  a Bloom filter of Paxos state
+//	coordinator/readrepair   TestMergeAgainstTwin                            a row on which all replicas agree
+//	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
+//	node/harness/sim         TestEveryChangeRevokesCopies                    copies of hot partitions
+//	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
+//	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
+//	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
+//	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
+//	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
+//	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
+//	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
+//	query/sql/eval           TestSetsAgreeWithTheirBits                      a set that is its own union or part
+//	query/sql/eval           TestSplicedColumnsAnswerAsPackedOnes            packed values that are not decoded
+//	query/sql/operators      TestIndexNumbersKeysInTheirOrder                a key of one text
+//	query/sql/syntax         TestLongNamesAreFoundAsByTheLexer               a statement without long names
+//	query/sql/syntax         TestTheLastPieceIsCutAsOthersAre                a script without semicolons
+//	query/transaction        TestATreeFindsKeysFromBeforeAndAfterItsFilter   a Bloom filter of buffered partitions
+//	vnodes/colcodec          TestValuesComeBackBitForBit                     texts of one byte in a dictionary
+//	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
+//	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
+//	vnodes/storage           TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
+//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              pages of samples, for PromQL
+//	vnodes/storage           TestEngineAgainstTwin                           a merge of one fragment
+//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              rows that are packed without a sort
+//	vnodes/types             TestSmallNumbersAgreeWithBigOnes                varints and decimals of 64 bits
+//	vnodes/types             TestTextsInKeysAreReadInPlaceAsByCopy           texts without escapes in keys
+//	vnodes/vector/vecmath    TestDotEqualsThePortableCode                    SIMD
+//	vnodes/vector/vecmath    TestSumsEqualThePortableCode                    SIMD
+//	vnodes/vector/vecmath    TestAboveEqualsThePortableCode                  SIMD
