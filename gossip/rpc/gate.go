@@ -11,7 +11,7 @@ import (
 // Protocol versions. They also number the formats of metadata entries (gossip/metalog/version.go).
 const (
 	// Version is the protocol version of this release. It rises with each release, so it gates nothing: see package feature.
-	Version = 19
+	Version = 20
 	// FirstGatedVersion is the first version whose verbs wait for the cluster version. An older verb is always sent,
 	// and a node that lacks it answers CodeNoHandler.
 	FirstGatedVersion = 10
@@ -32,6 +32,7 @@ var lastVerbs = []struct {
 	{16, VerbSnapshot},
 	{17, VerbAnnounce},
 	{18, VerbPrepared},
+	{19, VerbLayerFiles},
 }
 
 // Since is the protocol version that a node needs to serve the verb.

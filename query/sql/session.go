@@ -14,7 +14,7 @@ import (
 
 // Semantics numbers the meaning of SQL's functions, casts and operators. Nodes run parts of each other's queries only
 // if they agree on it. Raise it in a release that changes any result.
-const Semantics = 5
+const Semantics = 6
 
 // zone returns the session's time zone.
 func (b *binder) zone() *time.Location {

@@ -52,7 +52,7 @@ type (
 
 // sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
 // the last version that did. Version 18 adds only missing values, so it counts if the schema has none.
-var sameContentAs = map[byte]byte{18: 17, 19: 17}
+var sameContentAs = map[byte]byte{18: 17, 19: 17, 20: 17}
 
 // encodeState records the version that a reader of the snapshot needs, in place of the cluster's. Commands refuse a
 // state of a later version than their own. It leaves out the cluster's secret.

@@ -16,7 +16,7 @@ var releases = []struct {
 	storage, backup string
 	implicit        string // what waits by its RPC verb or metadata entry, and so is no feature.Feature
 }{
-	{"0.10.0", 19, "1 to 5", "1", "nothing"},
+	{"0.10.0", 20, "1 to 5", "1", ""},
 	{"0.9.0", 19, "1 to 5", "1", ""},
 	{"0.8.0", 18, "1 to 5", "1", ""},
 	{"0.7.0", 17, "1 to 5", "1", ""},

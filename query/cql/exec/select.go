@@ -123,8 +123,10 @@ func (w *walk) result(res *Result) {
 	if w.next != nil && o.left != 0 {
 		w.next.statement, w.next.left, w.next.table = statementHash(r.plan.Hash, &r.env), o.left, tableMark(w.sel.Table)
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
-		if r.x.Has(feature.SchemaMarks) {
+		if r.x.Has(feature.PastColumnMarks) {
 			w.next.mark = w.mark()
+		} else if r.x.Has(feature.SchemaMarks) {
+			w.next.mark = w.sel.Mark
 		}
 		if r.params.FixedColumns {
 			w.next.columns = columnsMarkOf(r.plan.Columns)

@@ -91,4 +91,5 @@ var (
 	ReservedRows         = add(18, "large transactions that lock only their rows")
 	ClusterSecret        = add(19, "[certificates of your own CA](security.md#use-your-own-ca) between nodes")
 	LayerFiles           = add(19, "large transactions whose replicas ingest the rows as files")
+	PastColumnMarks      = add(20, "paging states of `AS OF` that notice other columns for gocql 1.x")
 )

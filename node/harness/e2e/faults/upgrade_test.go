@@ -145,7 +145,7 @@ func (u *upgrade) wantRows(n *localcluster.Node, loads []*localcluster.Workload)
 // both releases restore from the backup all writes that were acknowledged before it.
 func TestRollingUpgrade(t *testing.T) {
 	u, destination := startUpgrade(t, 3), t.TempDir()
-	first, held := u.Nodes[0], u.from >= rpc.Version-2 && u.from < rpc.Version
+	first, held := u.Nodes[0], u.from >= rpc.Version-3 && u.from < rpc.Version
 	e2e.Exec(t, e2e.Dial(t, first), "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
 	hasBackups := exec.CommandContext(u.ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
 	for i, n := range u.Nodes {
