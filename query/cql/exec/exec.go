@@ -76,7 +76,7 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
-	// NeedsRow says that the client would take an empty page for the end of the result.
+	// NeedsRow says that the client could take an empty page for the end of the result.
 	NeedsRow bool
 	// FixedColumns is that of the client's session. The engine sets it.
 	FixedColumns bool

@@ -43,7 +43,7 @@ func (w *walk) checkSearchTime() error {
 	if _, limited := w.r.ctx.Deadline(); limited || time.Since(w.begun) < maxSearchTime {
 		return nil
 	}
-	return invalid("The query has found no further row in %v, and this driver would take an empty page for the end of "+
+	return invalid("The query has found no further row in %v, and a driver could take an empty page for the end of "+
 		"the result. Restrict the query by a key or an index, or add USING TIMEOUT 5m and raise the driver's timeout too",
 		maxSearchTime)
 }

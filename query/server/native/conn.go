@@ -54,7 +54,6 @@ type conn struct {
 	reports bool // STARTUP had wire.OptionReportEngine
 	direct  bool // STARTUP had wire.OptionDirect
 	python  bool // STARTUP named pythonDriver
-	nodeJS  bool // STARTUP named nodeJSDriver
 	gocql   bool // STARTUP named goDriver
 	probed  bool // the client has sent OPTIONS
 	fixed   bool // see query.Session.FixedColumns

@@ -22,9 +22,6 @@ const authenticator = "org.apache.cassandra.auth.PasswordAuthenticator"
 // ownDriver begins the DRIVER_NAME of nodedb's shell and commands.
 const ownDriver = "nodedb"
 
-// nodeJSDriver is part of the DRIVER_NAME of that driver and its forks.
-const nodeJSDriver = "Node.js Driver"
-
 // supported is what OPTIONS is answered by.
 var supported = map[string][]string{
 	"CQL_VERSION":       {systables.CQLVersion},
@@ -36,6 +33,12 @@ var supported = map[string][]string{
 func isGocql2(options map[string]string) bool {
 	return options["DRIVER_NAME"] == "github.com/apache/cassandra-gocql-driver" &&
 		strings.HasPrefix(options["DRIVER_VERSION"], "v2.")
+}
+
+// passesEmptyPage reports whether the client is known to read on after an empty page for a paging state. Cassandra sends
+// none, so the iterators of Java and Node stop at one. Python's one() and gocql's Query.Scan look only at the first page.
+func (c *conn) passesEmptyPage(state []byte) bool {
+	return c.own || (c.python || c.gocql) && len(state) > 0
 }
 
 // setSession replaces the connection's session, and adds what STARTUP has said of the client.
@@ -81,7 +84,6 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.version, c.started = h.Version, true
 	c.future = m.Options[wire.OptionFutureTimestamps] == "true"
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
-	c.nodeJS = strings.Contains(m.Options["DRIVER_NAME"], nodeJSDriver)
 	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
 	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
 	// gocql has always sent OPTIONS first, and its older releases send no name.

@@ -15,11 +15,12 @@ func TestHandshakeTellsWhoNeedsARow(t *testing.T) {
 	}
 	_, address := start(t, Options{Engine: &fakeEngine{query: report}})
 	for driver, want := range map[string]struct{ first, later bool }{
-		"Apache Cassandra Node.js Driver":              {true, true},
-		"DataStax Node.js Driver for Apache Cassandra": {true, true},
-		"Apache Cassandra Python Driver":               {true, false},
-		"github.com/apache/cassandra-gocql-driver":     {true, false},
-		"Apache Cassandra Java Driver":                 {false, false},
+		"Apache Cassandra Node.js Driver":          {true, true},
+		"an unknown driver":                        {true, true},
+		"nodedb shell":                             {false, false},
+		"Apache Cassandra Python Driver":           {true, false},
+		"github.com/apache/cassandra-gocql-driver": {true, false},
+		"Apache Cassandra Java Driver":             {true, true},
 	} {
 		r := dialRaw(t, address)
 		startup := wire.Startup{Options: map[string]string{"CQL_VERSION": "3.0.0", "DRIVER_NAME": driver}}

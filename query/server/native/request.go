@@ -282,9 +282,7 @@ func (r *request) setParams(p *wire.Params) error {
 	r.params = query.Params{
 		Values: p.Values, Unset: p.Unset, Names: p.Names, Level: level, Serial: serial, PageSize: int(p.PageSize), PageState: p.PageState,
 		Timestamp: query.NoTimestamp, Keyspace: p.Keyspace, Trace: r.header.Flags&wire.FlagTracing != 0,
-		FutureTimestamps: r.conn.future, Warned: &r.conn.warned,
-		// Node's for await stops at any empty page. Python's one() and gocql's Query.Scan look only at the first page.
-		NeedsRow: r.conn.nodeJS || (r.conn.python || r.conn.gocql) && len(p.PageState) == 0,
+		FutureTimestamps: r.conn.future, Warned: &r.conn.warned, NeedsRow: !r.conn.passesEmptyPage(p.PageState),
 	}
 	if p.Serial == wire.NoSerial {
 		r.params.Serial = consistency.Serial // the protocol's default
