@@ -63,6 +63,19 @@ func TestIDsOfFixedColumnsFollowTheResult(t *testing.T) {
 	}
 }
 
+func TestFixedColumnsMayReturnToEarlierOnes(t *testing.T) {
+	old, n, s := smallTable(t)
+	e, gocql, key := restarted(n), gocqlSession("127.0.0.1:1"), int32Bytes(1)
+	const text = "SELECT * FROM t WHERE k = ?"
+	id := preparedID(t, e, gocql, text)
+	for round := range 8 {
+		must(t, old, s, []string{"ALTER TABLE t ADD a int", "ALTER TABLE t DROP a"}[round%2])
+		expectCode(t, e, gocql, id, key, wire.CodeUnprepared)
+		id = preparedID(t, e, gocql, text)
+		expectCode(t, e, gocql, id, key, 0)
+	}
+}
+
 func TestIDsOfFixedColumnsFollowTheFieldsOfBindParameters(t *testing.T) {
 	old, n, s := smallTable(t)
 	must(t, old, s, "CREATE TYPE u (x int, y int)", "CREATE TABLE r (k int PRIMARY KEY, u u)")

@@ -107,6 +107,17 @@ func (m *missed) take(client string, statement statementKey) *miss {
 	return other
 }
 
+// renew forgets that a machine's clients have replaced an id, because one of them is given that id again.
+func (m *missed) renew(client string, id [16]byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for one := range m.queue(client, keyOf(id)) {
+		if one.id == id {
+			one.replaced = 0
+		}
+	}
+}
+
 // replace records that a client has got another id than that of its miss.
 func (m *missed) replace(wanted *miss) {
 	m.mu.Lock()

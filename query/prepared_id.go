@@ -187,5 +187,7 @@ func (e *Engine) identify(s *Session, st *statement) [16]byte {
 		}
 		e.missed.replace(wanted)
 	}
-	return p.toggle(s, id)
+	id = p.toggle(s, id)
+	e.missed.renew(s.Client, id)
+	return id
 }

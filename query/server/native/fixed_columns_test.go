@@ -1,11 +1,13 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"testing"
 
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -25,6 +27,7 @@ func TestHandshakeTellsWhoHasFixedColumns(t *testing.T) {
 		{map[string]string{"DRIVER_NAME": ""}, true, true},
 		{map[string]string{}, true, true},
 		{map[string]string{}, false, false},
+		{map[string]string{"CQL_VERSION": systables.CQLVersion}, true, false},
 		{map[string]string{"DRIVER_NAME": apache, "DRIVER_VERSION": "v2.1.2"}, true, false},
 		{map[string]string{"DRIVER_NAME": "DataStax Python Driver"}, true, false},
 	} {
@@ -34,7 +37,7 @@ func TestHandshakeTellsWhoHasFixedColumns(t *testing.T) {
 				r.send(wire.Header{Version: 4, Op: wire.OpOptions}, nil)
 				r.expect(wire.OpSupported, 0, "")
 			}
-			c.options["CQL_VERSION"] = "3.0.0"
+			c.options["CQL_VERSION"] = cmp.Or(c.options["CQL_VERSION"], "3.0.0")
 			r.send(wire.Header{Version: 4, Op: wire.OpStartup}, (&wire.Startup{Options: c.options}).AppendBody(nil, 4))
 			r.expect(wire.OpReady, 0, "")
 			r.send(wire.Header{Version: 4, Stream: 1, Op: wire.OpQuery}, (&wire.Query{CQL: "x"}).AppendBody(nil, 4))

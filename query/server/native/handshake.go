@@ -86,8 +86,9 @@ func (c *conn) startup(h wire.Header, body []byte) error {
 	c.python = strings.HasSuffix(m.Options["DRIVER_NAME"], pythonDriver)
 	driver, named := m.Options["DRIVER_NAME"] // gocql sends an empty name from a binary without a list of its modules
 	c.gocql = named && driver == "" || strings.Contains(strings.ToLower(driver), goDriver)
-	// gocql has always sent OPTIONS first, and its older releases send no name.
-	c.fixed = h.Version < wire.V5 && (c.gocql && !isGocql2(m.Options) || !named && c.probed)
+	// Older releases of gocql send no name. They send OPTIONS first, but unlike Python's, ignore the version in the answer.
+	oldGocql := !named && c.probed && m.Options["CQL_VERSION"] != systables.CQLVersion
+	c.fixed = h.Version < wire.V5 && (c.gocql && !isGocql2(m.Options) || oldGocql)
 	c.own = strings.HasPrefix(driver, ownDriver)
 	if e := c.refusal(); e != nil {
 		c.refuse(h, e)
