@@ -20,7 +20,7 @@ var (
 	linked string // set by SpoilFlag
 
 	spoiling = linked != "" || testing.Testing() && !slices.ContainsFunc(os.Args, func(arg string) bool {
-		return strings.HasPrefix(arg, "-test.bench=")
+		return arg == "-test.bench" || strings.HasPrefix(arg, "-test.bench=")
 	})
 )
 
