@@ -69,7 +69,7 @@ type Options struct {
 	Host    Host    // what the machine gives; zero: the real one
 	Logger  *slog.Logger
 	Release string // nodedb's version
-	// Progress gets a line now and then while the node waits for others to found a cluster with.
+	// Progress gets a line now and then while the node waits for others to found or upgrade a cluster with.
 	Progress func(string)
 	// Backup takes one, as the settings backup_* say; nil: none are taken.
 	Backup func(context.Context, *config.Config) (summary string, err error)
@@ -349,7 +349,7 @@ func (n *instance) stopOutdated(why error) {
 	n.fatal(why)
 }
 
-// enter founds or joins a cluster, unless the node belongs to one already.
+// enter founds or joins a cluster, unless the node belongs to one already, and upgrades a cluster that is too old to serve.
 func (n *instance) enter(ctx context.Context) error {
 	restarted := n.log.State() != nil
 	if !restarted {
@@ -388,7 +388,13 @@ func (n *instance) enter(ctx context.Context) error {
 		n.history.Note(startEvent(m, restarted))
 	}
 	n.log.Addresses.Locate(ctx)
-	return nil
+	if !n.log.Gate.TooOld() {
+		return nil
+	}
+	if err := n.witness.Check(); err != nil {
+		return err
+	}
+	return n.log.RaiseVersion(ctx, n.Progress)
 }
 
 // isFirstSeed is true for exactly one of the nodes that have just bootstrapped a cluster, and for no node that joins.

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/native"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -46,13 +45,9 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 			n.fatal(fmt.Errorf("use the cluster secret of epoch %d: %w", st.Secret.Epoch, err))
 		}
 	}
-	if st.Has(feature.PackedPoints) { // no earlier release can come back
+	if st.Version >= metalog.PreviousVersion && last.Version < metalog.PreviousVersion { // no earlier release can come back
 		n.engine.AllowSeriesFormat4()
-	}
-	if st.Has(feature.RowBlobs) {
 		n.engine.AllowRowBlobs()
-	}
-	if st.Has(feature.EntryCopy) && !last.Has(feature.EntryCopy) {
 		if err := n.engine.Integrity.CopyEntries(copiedEntries...); err != nil {
 			n.fatal(err) // the view is still published, because a start relies on it
 		}
@@ -166,7 +161,7 @@ func (n *instance) followHorizons(last, st *metalog.State) {
 		if _, purged := st.Horizons.Tables[t.Storage]; purged {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
-		if purge.FreesExpired(st, t) {
+		if st.Version >= metalog.PreviousVersion && purge.FreesExpired(st, t) {
 			// Replicas must hide the same values. After clocks were set back they agree on Time, but not on Seconds,
 			// which stays ahead until a node restarts.
 			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Time()/1_000_000) })

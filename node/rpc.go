@@ -9,7 +9,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
-	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
@@ -42,7 +41,7 @@ func (c *cluster) handleApplied(in *rpc.Inbound) {
 			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeStale, Message: err.Error(), Epoch: c.View().Epoch})
 			return
 		}
-		c.admission.WhenDrained(c.View().Ring.Epoch(), func() { in.Reply([]byte{metalog.EntryVersion}, nil) })
+		c.admission.WhenDrained(c.View().Ring.Epoch(), func() { in.Reply(nil, nil) })
 	})
 }
 
@@ -75,21 +74,41 @@ func (c *cluster) handleTrace(in *rpc.Inbound) {
 	in.Reply(nil, nil)
 }
 
-// gatedTransport sends no verb that is newer than the cluster version, and exchanges requests only with nodes that have no
-// objection to this node's data directory. All of a node's calls and handlers pass through it.
+// gatedTransport sends no verb that is newer than the cluster version, serves only the metadata log while that version is
+// too old, and exchanges requests only with nodes that have no objection to this node's data directory. All of a node's
+// calls and handlers pass through it.
 type gatedTransport struct {
 	Transport
-	clusterVersion func() byte
-	witness        *peers.Witness
+	cluster *cluster
+	witness *peers.Witness
 }
 
-func (t gatedTransport) Handle(v rpc.Verb, h rpc.Handler) { t.Transport.Handle(v, t.witness.Guard(h)) }
+func (t gatedTransport) Handle(v rpc.Verb, h rpc.Handler) {
+	guarded := t.witness.Guard(h)
+	t.Transport.Handle(v, func(in *rpc.Inbound) {
+		if t.cluster.log.Gate.TooOld() && !raisesVersion(in.Verb) {
+			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNotReady, Message: "the node waits for the upgrade of the whole cluster"})
+			return
+		}
+		guarded(in)
+	})
+}
+
+// raisesVersion reports whether the nodes need a verb to raise the cluster version.
+func raisesVersion(v rpc.Verb) bool {
+	switch v {
+	case rpc.VerbPing, rpc.VerbHello, rpc.VerbFound, rpc.VerbWitness,
+		rpc.VerbMetaPrepare, rpc.VerbMetaAccept, rpc.VerbMetaLearn, rpc.VerbMetaPull:
+		return true
+	}
+	return false
+}
 
 func (t gatedTransport) Send(c *rpc.Call) {
-	if rpc.Gate(c, t.clusterVersion) {
+	if rpc.Gate(c, t.cluster.protocolVersion()) {
 		t.witness.Send(c)
 	}
 }
 
-// protocolVersion is the protocol version that all members understand; 0 until the first upgrade to version 10 ends.
+// protocolVersion is the protocol version that all members understand.
 func (c *cluster) protocolVersion() byte { return byte(c.version.Load()) }

@@ -120,14 +120,14 @@ func (n *instance) openTransport() error {
 	if err != nil {
 		return err
 	}
-	n.transport = gatedTransport{transport, n.cluster.protocolVersion, n.witness}
+	n.transport = gatedTransport{transport, n.cluster, n.witness}
 	n.cluster.transport = n.transport
 	n.cluster.health.Contact = peers.Contact{Self: id, DC: n.Config.Datacenter, Cluster: n.cluster, Transport: transport}
 	if tcp, ok := transport.(*rpc.TCP); ok {
 		n.cluster.health.Contact.Packets = &peers.PacketProbe{Cluster: n.cluster, Transport: tcp, Logger: n.logger}
 	}
 	n.forwarder = forward.New(forward.Options{
-		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID, Version: n.cluster.protocolVersion,
+		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID,
 	})
 	measureInternode(n.metrics, transport, n.forwarder.Stats())
 	n.cluster.settings.Store(n.Config)

@@ -78,20 +78,6 @@ func (m RangeMove) gains(n *Node) bool {
 	return false
 }
 
-// stayerStreamsInVersion9 is IsTarget for a staying replica in releases up to protocol version 9. It ignores replicas
-// that depart from other datacenters.
-func (m RangeMove) stayerStreamsInVersion9(n *Node) bool {
-	return m.growth(n) < 0 || m.Replication.Everywhere && len(m.Old) > len(m.New)
-}
-
-// UnsafeInVersion9 reports whether a staying replica that runs protocol version 9 would fail to stream from a departing
-// replica that can still be asked.
-func (m RangeMove) UnsafeInVersion9() bool {
-	departs := func(n *Node) bool { return n.State != StateRemoving && !Includes(m.New, n.ID) }
-	skips := func(n *Node) bool { return m.IsTarget(n) && !m.stayerStreamsInVersion9(n) }
-	return m.Moving() && slices.ContainsFunc(m.Old, departs) && slices.ContainsFunc(m.Old, skips)
-}
-
 // sourcesOf is Sources while all datacenters are active.
 func (m RangeMove) sourcesOf(target *Node, ready, lost func(*Node) bool) ([]*Node, error) {
 	var departing []*Node

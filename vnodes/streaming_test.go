@@ -168,27 +168,6 @@ func TestStreamingKeepsEveryWrite(t *testing.T) {
 	t.Logf("%d moves, %d cases", moves, cases)
 }
 
-// The rule of version 9 loses writes, and only in moves that UnsafeInVersion9 names.
-func TestStreamingOfVersion9LosesWrites(t *testing.T) {
-	cases, losses := 0, 0
-	eachModelMove(6, func(m *modelMove) {
-		version9 := func(n *Node) bool { return m.IsTarget(n) && (!m.old.has(n) || m.stayerStreamsInVersion9(n)) }
-		violation := m.check(version9, 0, &cases)
-		if violation == "" {
-			return
-		}
-		if !m.UnsafeInVersion9() {
-			t.Fatalf("a rolling upgrade would allow this move: %s", violation)
-		}
-		if losses++; losses == 1 {
-			t.Log(violation)
-		}
-	})
-	if losses == 0 {
-		t.Error("the model finds no fault in the rule that loses a dropped datacenter's rows")
-	}
-}
-
 // A node that takes another's place streams from that node alone, and nobody else streams.
 func TestAPlainMoveStreamsOneCopy(t *testing.T) {
 	m := newModelMove([]int{0, 1, 1, 2, 4, 4, 4}, true)

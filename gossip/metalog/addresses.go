@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // This file keeps the address book (package address) up to date. Records travel in VerbHello, which requires no quorum
@@ -340,24 +339,25 @@ func (a *Addresses) MemberNamed(text string) (*vnodes.Node, bool) {
 // keepAddress lists this node under its present address in the log. Only operators depend on that: requests go by the
 // address book.
 func (l *Log) keepAddress() {
+	if !l.awaitSupported() {
+		return
+	}
 	for {
 		_, changed := l.applied()
-		if st := l.state.Load(); st != nil {
-			m, ok := st.Member(l.o.Self)
-			if !ok {
+		st := l.state.Load()
+		m, ok := st.Member(l.o.Self)
+		if !ok {
+			return
+		}
+		name, final := l.o.Book.Name(m.Address, st.others(l.o.Self))
+		if name == m.Address && final {
+			return
+		}
+		if name != m.Address {
+			if !l.proposeAddress(name) {
 				return
 			}
-			name, final := l.o.Book.Name(m.Address, st.others(l.o.Self))
-			if name == m.Address && final {
-				return
-			}
-			// Older releases add their port to the name and dial it, so it has to be an IP address.
-			if name != m.Address && (st.Has(feature.Endpoints) || isIP(name)) {
-				if !l.proposeAddress(name) {
-					return
-				}
-				continue
-			}
+			continue
 		}
 		select {
 		case <-changed:
@@ -376,24 +376,14 @@ func (l *Log) proposeAddress(name string) bool {
 	return l.sleep(l.ctx, maxBackoff)
 }
 
-func isIP(name string) bool {
-	at := vnodes.ParseAddress(name)
-	return at.Addr().IsValid() && at.Port() == 0
-}
-
-// joiningName chooses the address under which this node asks to be added. via is the member that it asks.
-func (a *Addresses) joiningName(st *State, replaces vnodes.HostID, via rpc.Peer) (string, error) {
+// joiningName chooses the address under which this node asks to be added.
+func (a *Addresses) joiningName(st *State, replaces vnodes.HostID) string {
 	own, others := a.o.Book.Own().Peer, st.others(replaces)
 	for _, n := range others {
 		if a.o.Book.Of(n).Peer == own {
-			return n.Address, nil // refused with ErrAddressUsed: this may be that member with an emptied directory
+			return n.Address // refused with ErrAddressUsed: this may be that member with an emptied directory
 		}
 	}
 	name, _ := a.o.Book.Name("", others)
-	samePort := vnodes.ParseAddress(own).Port() == vnodes.ParseAddress(via.Addr).Port()
-	if !st.Has(feature.Endpoints) && (!isIP(name) || !samePort) {
-		return "", fmt.Errorf("this node is at %s, but until all members run a release of protocol version %d, "+
-			"each node must have its own IP address and the same ports: finish the upgrade first", own, feature.Endpoints.Since())
-	}
-	return name, nil
+	return name
 }

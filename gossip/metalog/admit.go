@@ -1,13 +1,11 @@
 package metalog
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -16,8 +14,7 @@ import (
 //
 //	A1  No entry strands a keyspace, whatever its kind.
 //	A2  No move ends while a keyspace is stranded. Only older releases and a recovery can bring that state about.
-//	A3  No move begins that some member would stream by the rule of version 9 where that rule loses writes.
-//	A4  No member is removed that the guarantee of a failover still rests on, unless an operator has accepted the loss.
+//	A3  No member is removed that the guarantee of a failover still rests on, unless an operator has accepted the loss.
 //
 // The proposer checks these at the state that its entry would follow, and offers the entry for that epoch alone. If
 // another entry wins the epoch, it checks again. So concurrent changes can't combine into what neither may do.
@@ -39,7 +36,7 @@ func (e *StrandedError) Unwrap() []error {
 }
 
 // admit refuses an entry that takes st to next if it breaks one of these rules.
-func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
+func admit(st, next *State, e *Entry) error {
 	if err := keepsReplicas(st, next, e); err != nil {
 		return err
 	}
@@ -48,16 +45,6 @@ func (l *Log) admit(ctx context.Context, st, next *State, e *Entry) error {
 	}
 	if st.hasNewRing() && !next.hasNewRing() { // the replacement of the only node with tokens is given up
 		return invalid("no node would own tokens any more: start another new node first")
-	}
-	if st.Has(feature.RemoteStreaming) {
-		return nil
-	}
-	before := unsafeInVersion9(st)
-	for _, name := range unsafeInVersion9(next) {
-		if !slices.Contains(before, name) {
-			what := fmt.Sprintf("Removing replicas of keyspace %s from one of its datacenters", name)
-			return l.Gate.checkMembers(ctx, need{what: what, version: feature.RemoteStreaming.Since()}, next.Members)
-		}
 	}
 	return nil
 }
@@ -80,7 +67,7 @@ func keepsReplicas(st, next *State, e *Entry) error {
 	return nil
 }
 
-// keepsGuarantee checks A4. It is pure.
+// keepsGuarantee checks A3. It is pure.
 func keepsGuarantee(st, next *State) error {
 	i := slices.IndexFunc(st.Datacenters, func(d vnodes.Datacenter) bool { return d.Status == vnodes.Withdrawing && !d.AcceptedLoss })
 	if i < 0 {
@@ -156,22 +143,4 @@ func FollowsReplication(ks *schema.Keyspace) bool {
 		}
 	}
 	return false
-}
-
-// unsafeInVersion9 returns the keyspaces with a range that members of version 9 would stream wrongly.
-func unsafeInVersion9(s *State) (names []string) {
-	if !s.Moving() {
-		return nil
-	}
-	at := *s // s may have no ring yet
-	ring := at.withRing().Ring
-	for _, ks := range s.Catalog.Placed(ring) {
-		unsafe := func(rr vnodes.RangeReplicas) bool {
-			return vnodes.RangeMove{Replicas: rr.Replicas, Replication: ks.Replication}.UnsafeInVersion9()
-		}
-		if ks.Tables.Len() > 0 && slices.ContainsFunc(ring.Place(ks.Replication).Ranges(), unsafe) {
-			names = append(names, ks.Name)
-		}
-	}
-	return names
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -142,50 +141,6 @@ func TestNoOrderOfChangesLeavesARangeWithoutAReplica(t *testing.T) {
 		if !refused[name] {
 			t.Errorf("the model has no state in which this is refused: %s", name)
 		}
-	}
-}
-
-// While members of version 9 remain, a datacenter can be added, and the only one can shrink, but none can be dropped.
-func TestDroppingADatacenterRequiresVersion10(t *testing.T) {
-	s := modelStart(t)
-	l := &Log{o: Options{Self: host(1), Version: feature.RemoteStreaming.Since() - 1}}
-	l.Gate = VersionGate{o: &l.o, state: l.State}
-	propose := func(e Entry) error {
-		e.ID = proposalID(int(s.Epoch))
-		next, _, err := Apply(s, &e)
-		if err != nil {
-			t.Fatal(err)
-		}
-		alone := *next.withRing()
-		alone.Members = slices.Clone(next.Members)
-		for i := 1; i < len(alone.Members); i++ {
-			alone.Members[i].ID = host(1) // nobody else is asked for its version
-		}
-		if err = l.admit(t.Context(), s, &alone, &e); err == nil {
-			s = next
-		}
-		return err
-	}
-	alter := func(factors ...string) error {
-		err := propose(Entry{Kind: EntryMove, Change: replicationChange(schema.AlterKeyspace, factors...)})
-		if err == nil {
-			err = propose(Entry{Kind: EntrySettle, Ring: s.RingEpoch})
-		}
-		return err
-	}
-	for _, err := range []error{
-		propose(Entry{Kind: EntrySchema, Change: tableChange()}), alter("west", "2"), alter("west", "1"), alter("east", "1", "west", "2"),
-	} {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := alter("east", "1"); err == nil || !strings.Contains(err.Error(), "Upgrade these nodes first") {
-		t.Fatalf("with members of version 9: %v", err)
-	}
-	l.o.Version = feature.RemoteStreaming.Since()
-	if err := alter("east", "1"); err != nil {
-		t.Errorf("after the upgrade: %v", err)
 	}
 }
 

@@ -215,6 +215,10 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 		if err != nil {
 			return err
 		}
+		if !f.log.Gate.supports(st) {
+			return fmt.Errorf("the cluster is at protocol version %d, which is too old for this release to join: "+
+				"upgrade the cluster first", st.Version)
+		}
 		if f.addition == nil {
 			replaced, err := f.replaced(ctx, st)
 			if err != nil {
@@ -222,9 +226,7 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 			}
 			f.addition = &Entry{Kind: EntryAddMember, ID: f.log.o.NewID(), Node: f.log.o.Node, Host: replaced}
 		}
-		if f.addition.Node.Address, err = f.log.Addresses.joiningName(st, f.addition.Host, to); err != nil {
-			return err
-		}
+		f.addition.Node.Address = f.log.Addresses.joiningName(st, f.addition.Host)
 		v := verdict{}
 		if err := call(ctx, f.log.o.Transport, to, rpc.VerbMetaPropose, joinTimeout, f.addition.Append(nil), &v); err != nil {
 			return err

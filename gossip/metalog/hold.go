@@ -31,20 +31,17 @@ func (h *upgradeHold) raise(version byte) {
 	}
 }
 
-// holdAt is the value of a hold that keeps the cluster version of st, which is 0 in the oldest clusters.
-func holdAt(st *State) byte { return max(st.Version, 1) }
-
 // currentHold returns the hold that is in force, or 0.
 func (g *VersionGate) currentHold() byte {
 	st := g.state()
-	if st == nil {
+	if !g.supports(st) {
 		return 0
 	}
-	if held := byte(g.hold.version.Load()); held >= holdAt(st) {
+	if held := byte(g.hold.version.Load()); held >= st.Version {
 		return held
 	}
 	if g.o.HoldUpgrade && st.Version < g.o.Version {
-		return holdAt(st)
+		return st.Version
 	}
 	return 0
 }
@@ -73,14 +70,11 @@ func (l *Log) HoldUpgrade(ctx context.Context) error {
 }
 
 func (l *Log) spreadHold(ctx context.Context, st *State) error {
-	l.Gate.hold.raise(holdAt(st))
+	l.Gate.hold.raise(st.Version)
 	if err := l.own(l.Gate.storeHold); err != nil {
 		return err
 	}
 	l.Gate.askVersions(ctx, st.Members)
-	if st.Version < firstClusterVersion { // the older members can't read an EntryUpgrade
-		return nil
-	}
 	// Another proposer may have passed the gate already. An entry that changes nothing settles the race: that
 	// proposer's entry is either decided before it, or has to pass the gate again.
 	_, _, err := l.Propose(ctx, &Entry{Kind: EntryUpgrade, Upgrade: st.Version, byOperator: true})
@@ -100,7 +94,7 @@ func (l *Log) FinishUpgrade(ctx context.Context) error {
 
 // checkHold refuses a change that would finish a held upgrade as a side effect.
 func (g *VersionGate) checkHold(n need) error {
-	if n.endsHold || n.version < firstClusterVersion || !g.UpgradeHeld() {
+	if n.endsHold || !g.UpgradeHeld() {
 		return nil
 	}
 	return &versionError{fmt.Sprintf("%s requires protocol version %d, but the upgrade is held at version %d. "+

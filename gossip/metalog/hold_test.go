@@ -10,8 +10,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-const previousVersion = EntryVersion - 1
-
 // wantVersion gives an upgrade the time to finish by itself, and checks the cluster version.
 func (w *world) wantVersion(want byte, when string) {
 	w.t.Helper()
@@ -37,7 +35,7 @@ func (w *world) wantSuccess(err error) {
 
 func TestHeldUpgradeWaitsForTheOperator(t *testing.T) {
 	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(previousVersion, previousVersion, previousVersion)
+		w.bootstrapWith(PreviousVersion, PreviousVersion, PreviousVersion)
 		ctx, first, last := w.t.Context(), w.machines[1], w.machines[3]
 		first.restartAs(EntryVersion)
 		w.wantSuccess(first.log.HoldUpgrade(ctx))
@@ -49,18 +47,18 @@ func TestHeldUpgradeWaitsForTheOperator(t *testing.T) {
 			m.version = EntryVersion
 			m.on()
 		}
-		w.wantVersion(previousVersion, "after a restart of all nodes")
+		w.wantVersion(PreviousVersion, "after a restart of all nodes")
 
 		w.wantError(last.log.Require(ctx, EntryVersion, "A feature"), "nodedb upgrade finish")
 		last.mustRefuse(&Entry{Kind: EntryUpgrade, Upgrade: EntryVersion}, "the upgrade is held")
 		last.mustAccept(role("r"))
 
-		last.restartAs(previousVersion)
+		last.restartAs(PreviousVersion)
 		w.wantError(first.log.FinishUpgrade(ctx), "Upgrade these nodes first: 10.0.0.3.")
 		last.off()
 		w.wantError(first.log.FinishUpgrade(ctx), "their release is unknown: 10.0.0.3.")
 		last.restartAs(EntryVersion)
-		w.wantVersion(previousVersion, "after finishing was refused")
+		w.wantVersion(PreviousVersion, "after finishing was refused")
 
 		w.wantSuccess(last.log.FinishUpgrade(ctx))
 		w.wantVersion(EntryVersion, "after the finish")
@@ -74,13 +72,13 @@ func TestHeldUpgradeWaitsForTheOperator(t *testing.T) {
 
 func TestHoldOutlivesItsHolder(t *testing.T) {
 	simulate(t, 4, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(previousVersion, previousVersion, previousVersion)
+		w.bootstrapWith(PreviousVersion, PreviousVersion, PreviousVersion)
 		holder, joiner := w.machines[1], w.machines[4]
 		holder.holds = true
 		for _, m := range w.machines[1:4] {
 			m.restartAs(EntryVersion)
 		}
-		w.wantVersion(previousVersion, "with one holder")
+		w.wantVersion(PreviousVersion, "with one holder")
 		holder.off()
 		remove := Step{Host: holder.host, From: vnodes.StateNormal, To: vnodes.StateRemoving}
 		w.machines[2].mustAccept(&Entry{Kind: EntryMove, Steps: []Step{remove}})
@@ -88,7 +86,7 @@ func TestHoldOutlivesItsHolder(t *testing.T) {
 		w.machines[3].restartAs(EntryVersion)
 		joiner.on(2)
 		w.wantSuccess(joiner.in())
-		w.wantVersion(previousVersion, "after another node took the holder's place")
+		w.wantVersion(PreviousVersion, "after another node took the holder's place")
 		if !joiner.log.Gate.UpgradeHeld() {
 			t.Error("the new node has not learned of the hold")
 		}
@@ -97,11 +95,11 @@ func TestHoldOutlivesItsHolder(t *testing.T) {
 
 func TestHoldOptionIsStored(t *testing.T) {
 	simulate(t, 1, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(previousVersion)
+		w.bootstrapWith(PreviousVersion)
 		m := w.machines[1]
 		for _, m.holds = range []bool{true, false, true} {
 			m.restartAs(EntryVersion)
-			w.wantVersion(previousVersion, "after a restart")
+			w.wantVersion(PreviousVersion, "after a restart")
 		}
 		w.wantSuccess(m.log.FinishUpgrade(w.t.Context()))
 		if m.restartAs(EntryVersion); m.log.Gate.UpgradeHeld() {
@@ -115,12 +113,12 @@ func TestHoldRacesWithTheFinish(t *testing.T) {
 	outcomes := map[byte]int{}
 	for delay := time.Duration(0); delay < 2*time.Second; delay += 50 * time.Millisecond {
 		simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
-			w.bootstrapWith(EntryVersion, EntryVersion, previousVersion)
+			w.bootstrapWith(EntryVersion, EntryVersion, PreviousVersion)
 			time.Sleep(40 * time.Second) // the others now try rarely
 			w.net.Slow(rpcAddress(3), 100*time.Millisecond)
 			w.machines[3].restartAs(EntryVersion)
 			time.Sleep(delay)
-			want := byte(previousVersion)
+			want := byte(PreviousVersion)
 			if err := w.machines[1].log.HoldUpgrade(w.t.Context()); errors.Is(err, ErrInvalid) {
 				want = EntryVersion
 			}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // This file keeps apart the histories that recoveries create.
@@ -50,7 +49,7 @@ func (f *Fork) includes(s *State) bool {
 }
 
 // descendsFrom reports whether recoveries led from the generation of older to that of s, and whether they kept all
-// entries of older. Releases before feature.Failover record no fork, so their recoveries are trusted.
+// entries of older. Releases before 0.6.0 record no fork, so their recoveries are trusted.
 func (s *State) descendsFrom(older *State) (descends, whole bool) {
 	for i := range s.Lineage {
 		if f := &s.Lineage[i]; f.Generation == older.Generation {
@@ -165,7 +164,7 @@ func (l *Log) Vouch(peer rpc.Peer, done func(error)) {
 // noticeGeneration starts a comparison with the sender of a hello that is at another generation.
 func (l *Log) noticeGeneration(h *hello) {
 	st := l.state.Load()
-	if st == nil || h.Cluster != st.ClusterID || !feature.Failover.In(h.Version) {
+	if st == nil || h.Cluster != st.ClusterID {
 		return
 	}
 	from := rpc.Peer{ID: h.Host, Addr: h.Peer}

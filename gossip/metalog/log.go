@@ -101,7 +101,7 @@ func Open(o Options) (*Log, error) {
 			return int64(binary.BigEndian.Uint64(id[8:])>>2) % n
 		}
 	}
-	l.Gate = VersionGate{o: &l.o, logger: l.logger, state: l.State, hello: l.hello, queue: l.do}
+	l.Gate = VersionGate{o: &l.o, logger: l.logger, state: l.State, hello: l.hello, queue: l.do, heard: l.Heard}
 	l.Addresses = Addresses{
 		o: &l.o, logger: l.logger, state: l.State, hello: l.hello, onAnswer: l.Gate.learnHold, sleep: l.sleep,
 	}

@@ -146,7 +146,7 @@ type hello struct {
 
 	// Uptime is in a member's answer to a node without a cluster (visit.go). From version 18 on.
 	Uptime time.Duration `msgpack:",omitempty"`
-	// Invitations is there too. It has Options.Invitations, and is empty in releases up to 0.8.0.
+	// Invitations is there too. It has Options.Invitations.
 	Invitations []string `msgpack:",omitempty"`
 }
 

@@ -1,7 +1,6 @@
 package metalog
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -38,9 +36,6 @@ func (l *Log) ProposeIf(ctx context.Context, e *Entry, condition func(*State) er
 		p.entry.ID = l.o.NewID()
 	}
 	if err := p.check(); err != nil {
-		return nil, schema.Target{}, err
-	}
-	if err := l.upgradeInOneStep(ctx, e); err != nil {
 		return nil, schema.Target{}, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -235,10 +230,10 @@ func (p *proposer) round(ctx context.Context, st *State) (ending, error) {
 	e := p.entryAt(st)
 	next, invalid := p.try(st, e)
 	if next != nil && invalid == nil && e.Kind == EntrySchema {
-		invalid = cmp.Or(p.log.roomFor(st.Catalog, next.Catalog), p.roomForTable(st, next))
+		invalid = p.log.roomFor(st.Catalog, next.Catalog)
 	}
 	if next != nil && invalid == nil && effect(st, next) {
-		invalid = p.log.admit(ctx, st, next, e)
+		invalid = admit(st, next, e)
 	}
 	if next != nil && invalid == nil && effect(st, next) {
 		invalid = p.log.Gate.checkEntry(ctx, st, next, e)
@@ -299,19 +294,6 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 			"at most %d are allowed: drop unused tables, columns or types", size, l.o.MaxSchema)}
 	}
 	return nil
-}
-
-// Releases before feature.ManyTables apply no CREATE TABLE beyond olderMaxTables.
-const olderMaxTables = 10000
-
-// roomForTable refuses a table that an older member would not create.
-func (p *proposer) roomForTable(st, next *State) error {
-	if p.change.Op != schema.CreateTable || st.Has(feature.ManyTables) || next.Catalog == st.Catalog ||
-		st.Catalog.TableCount() < olderMaxTables {
-		return nil
-	}
-	return &schema.Error{Kind: schema.ErrInvalid, Msg: fmt.Sprintf("There are %d tables already, "+
-		"which is the limit until all nodes are upgraded", olderMaxTables)}
 }
 
 // effect reports whether next differs from st in more than the epoch; a schema change by IF [NOT] EXISTS may not.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -71,9 +70,6 @@ func (l *Log) PlanRecovery(ctx context.Context) (*Recovery, error) {
 
 // Recover carries out a plan. Members that are not reached learn of it as soon as they hear of the new generation.
 func (l *Log) Recover(ctx context.Context, r *Recovery) error {
-	if !r.Before.Has(feature.Failover) { // older releases neither fence nor agree
-		return l.proclaim(ctx, r.Next.Append(nil), r.intent.Survivors)
-	}
 	if err := l.agree(ctx, r.Before.Generation, r.intent); err != nil {
 		return err
 	}
@@ -86,7 +82,7 @@ func (l *Log) Recover(ctx context.Context, r *Recovery) error {
 }
 
 // RegainMajority makes the members that answered a survey the voters, and removes nobody. Unless force is set, it
-// returns ErrIncomplete rather than risk a decided entry. REQUIRES: the cluster has feature.Failover.
+// returns ErrIncomplete rather than risk a decided entry.
 func (l *Log) RegainMajority(ctx context.Context, s *MemberSurvey, force bool) error {
 	in := s.intent(force)
 	if _, err := s.recovery(in, [16]byte{}); err != nil { // before anybody is fenced
@@ -112,11 +108,8 @@ func (s *MemberSurvey) recovery(in intent, random [16]byte) (*Recovery, error) {
 	}
 	r := &Recovery{Before: s.State, intent: in}
 	next := s.State.topology()
-	next.Generation++
-	if next.Has(feature.Failover) {
-		next.Generation += binary.BigEndian.Uint64(random[:]) >> (64 - generationBits)
-		next.Lineage = append(slices.Clip(next.Lineage), s.fork)
-	}
+	next.Generation += 1 + binary.BigEndian.Uint64(random[:])>>(64-generationBits)
+	next.Lineage = append(slices.Clip(next.Lineage), s.fork)
 	next.Epoch += recoveredEpochs - 1 // what follows acts as one entry
 	r.remove(next)
 	next.updateAbsences(nil)

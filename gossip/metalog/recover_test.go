@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -189,33 +188,30 @@ func TestAMinorityRecoversOnlyByForce(t *testing.T) {
 }
 
 func TestRecoveryTakesALostDatacenterOutOfTheReplication(t *testing.T) {
-	for _, version := range []byte{feature.Failover.Since() - 1, feature.Failover.Since()} {
-		simulate(t, 2, 1, slowLink, func(w *world) {
-			t := w.t
-			east, west := w.machines[1], w.machines[2]
-			east.version, west.version = version, version
-			twoSides(w, 1)
-			for name, factors := range map[string]map[string]string{"both": {"east": "1", "west": "1"}, "lost": {"west": "1"}} {
-				ch := schema.Change{Op: schema.CreateKeyspace, Keyspace: name, Class: "NetworkTopologyStrategy", Replication: factors}
-				east.mustPropose(&Entry{Kind: EntrySchema, Change: ch.Append(nil)})
-			}
-			w.cutSides()
-			plan, err := east.log.PlanRecovery(t.Context())
-			must(t, err)
-			must(t, east.log.Recover(t.Context(), plan))
-			st := east.log.State()
-			got := fmt.Sprint(st.Catalog.Keyspaces["both"].Replication.Datacenters, st.Catalog.Keyspaces["lost"].Replication.Datacenters)
-			if got != "map[east:1] map[west:1]" || (len(st.Lineage) > 0) != (version == feature.Failover.Since()) {
-				t.Errorf("version %d: replication %s, lineage %v", version, got, st.Lineage)
-			}
-			w.net.HealAll()
-			w.gossip(st.Epoch)
-			time.Sleep(time.Second)
-			if err := west.log.stopped(); !errors.Is(err, ErrRemoved) {
-				t.Errorf("version %d: the removed node: %v", version, err)
-			}
-		})
-	}
+	simulate(t, 2, 1, slowLink, func(w *world) {
+		t := w.t
+		east, west := w.machines[1], w.machines[2]
+		twoSides(w, 1)
+		for name, factors := range map[string]map[string]string{"both": {"east": "1", "west": "1"}, "lost": {"west": "1"}} {
+			ch := schema.Change{Op: schema.CreateKeyspace, Keyspace: name, Class: "NetworkTopologyStrategy", Replication: factors}
+			east.mustPropose(&Entry{Kind: EntrySchema, Change: ch.Append(nil)})
+		}
+		w.cutSides()
+		plan, err := east.log.PlanRecovery(t.Context())
+		must(t, err)
+		must(t, east.log.Recover(t.Context(), plan))
+		st := east.log.State()
+		got := fmt.Sprint(st.Catalog.Keyspaces["both"].Replication.Datacenters, st.Catalog.Keyspaces["lost"].Replication.Datacenters)
+		if got != "map[east:1] map[west:1]" || len(st.Lineage) == 0 {
+			t.Errorf("replication %s, lineage %v", got, st.Lineage)
+		}
+		w.net.HealAll()
+		w.gossip(st.Epoch)
+		time.Sleep(time.Second)
+		if err := west.log.stopped(); !errors.Is(err, ErrRemoved) {
+			t.Errorf("the removed node: %v", err)
+		}
+	})
 }
 
 func TestRecoveryGivesUpADatacenterOnStandby(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/paxos"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // MemberSurvey is what the members that answer know together. It requires no majority.
@@ -59,7 +58,7 @@ func (l *Log) SurveyWithout(ctx context.Context, datacenters []string) (*MemberS
 			case r.state.Generation == st.Generation && r.state.RingEpoch > st.Epoch && !caughtUp: // there may be new members
 				again = l.own(func() error { return l.take(&pages[i]) }) == nil || again
 				reports[m.ID] = r
-			case r.state.Generation == st.Generation || !st.Has(feature.Failover):
+			case r.state.Generation == st.Generation:
 				reports[m.ID] = r
 			case !caughtUp: // one of the two has missed a recovery, unless they have diverged
 				again = l.compare(ctx, l.peer(m)) == nil || again

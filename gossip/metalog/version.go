@@ -22,13 +22,15 @@ import (
 //	V1  No entry is offered unless every member understands it. proposer.round checks that at the state which the
 //	    entry would follow, so callers of Propose need no check of their own.
 //	V2  The cluster version only rises, and a node of a lower version is not added as a member.
-//	V3  No verb newer than the cluster version is sent, except those of healing (rpc.Gate).
+//	V3  No verb newer than the cluster version is sent (rpc.Gate).
 //	V4  While an upgrade is held, only FinishUpgrade raises the cluster version (hold.go).
+//	V5  A node serves only if the cluster version is this release's or the previous one's. Raising an older cluster's
+//	    version is the one exception to V1 (older.go).
 //
 // Once the cluster version covers an entry, no member is asked, and it doesn't matter which members are down.
 
 // firstClusterVersion is the first version that the log records. In a cluster of older releases State.Version is 0.
-const firstClusterVersion = rpc.FirstGatedVersion
+const firstClusterVersion = 10
 
 // Bounds of the pause between attempts to raise the cluster version. The pause doubles. An attempt queries all members,
 // so the upper bound applies to each membersPerPause of them. The node that is upgraded last makes its attempt at once.
@@ -58,6 +60,7 @@ type VersionGate struct {
 	state  func() *State
 	hello  func() *hello           // returns this node's greeting
 	queue  func(task func()) error // hands a task to the log's goroutine
+	heard  func(rpc.Peer, uint64)  // has newer entries pulled from a peer
 
 	versions memberVersions
 	hold     upgradeHold
@@ -113,7 +116,6 @@ func (s *State) Has(f feature.Feature) bool { return f.In(s.Version) }
 
 // Require returns nil if the cluster version is at least version, and raises it first if all members allow that.
 // Otherwise the error names the hold or the members to upgrade, after what: a subject such as "Reopening a table".
-// REQUIRES: version is at least rpc.FirstGatedVersion.
 func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	st := l.state.Load()
 	if st == nil {
@@ -129,27 +131,9 @@ func (l *Log) Require(ctx context.Context, version byte, what string) error {
 	return err
 }
 
-// upgradeInOneStep finishes an upgrade from release 0.6.0 before an entry raises the cluster version only to that of
-// 0.7.0, which would change the meanings of the databases (schema.Catalog.Upgraded).
-func (l *Log) upgradeInOneStep(ctx context.Context, e *Entry) error {
-	st := l.state.Load()
-	if st.Has(feature.Meanings07) || e.Version() != feature.Meanings07.Since() ||
-		!feature.Compatibility.In(l.o.Version) || len(st.Catalog.Databases()) == 0 {
-		return nil
-	}
-	return l.Require(ctx, feature.Compatibility.Since(), "This change")
-}
-
 // keepVersion raises the cluster version to this release's as soon as all members run it, unless the upgrade is held.
 func (l *Log) keepVersion() {
-	for _, changed := l.applied(); l.state.Load() == nil; _, changed = l.applied() {
-		select {
-		case <-changed:
-		case <-l.ctx.Done():
-			return
-		}
-	}
-	if l.o.Version < firstClusterVersion || l.ClusterVersion() >= l.o.Version {
+	if !l.awaitSupported() || l.ClusterVersion() >= l.o.Version {
 		return
 	}
 	l.Gate.adoptHold(l.Gate.currentHold()) // that of Options.HoldUpgrade
@@ -185,27 +169,18 @@ type need struct {
 
 // checkEntry refuses an entry that takes st to next if a member would not understand it (V1, V2).
 func (g *VersionGate) checkEntry(ctx context.Context, st, next *State, e *Entry) error {
-	if e.Kind == EntryAddMember && st.Version > 0 {
+	if e.Kind == EntryAddMember {
 		return g.checkJoiner(ctx, &e.Node, st.Version)
 	}
 	version := e.Version()
 	if version <= max(st.Version, 1) {
 		return nil
 	}
-	// Topology changes are how a dead member is removed or replaced, so dead members must not block them.
-	topology := version < firstClusterVersion && (e.Kind == EntryMove || e.Kind == EntrySettle || e.Kind == EntryAddMember)
-	n := need{what: "This change", version: version, skipSilent: topology || version <= versionInUse(st.Catalog)}
+	n := need{what: "This change", version: version, skipSilent: !g.supports(st)}
 	if e.byOperator {
 		n.what, n.endsHold = "Finishing the upgrade", true
 	}
 	return g.checkMembers(ctx, n, next.Members)
-}
-
-// versionInUse is the entry version that a member already needs to follow the schema. One more entry of that version
-// can't harm a member of unknown release, and an operator must be able to revoke a role while such a member is down.
-func versionInUse(c *schema.Catalog) byte {
-	byCatalogVersion := [...]byte{2: 3, 4: 5, 5: 7, 6: 8, 7: 9, 8: 11, 9: 12, 10: 13, 11: 14, 12: 15, 13: 16, 14: 17, 15: 18}
-	return byCatalogVersion[min(int(c.Append(nil)[0]), len(byCatalogVersion)-1)]
 }
 
 // checkJoiner refuses a node that could not read the cluster's metadata.
@@ -220,21 +195,16 @@ func (g *VersionGate) checkJoiner(ctx context.Context, joiner *vnodes.Node, vers
 
 // checkMembers asks the members for their versions, and judges each by its latest answer.
 func (g *VersionGate) checkMembers(ctx context.Context, n need, members []Member) error {
-	members = slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.State == vnodes.StateRemoving })
+	members = slices.DeleteFunc(slices.Clone(members), isRemoving)
 	if g.checkHold(n) == nil {
 		g.askVersions(ctx, members) // an answer may bring a hold
 	}
 	if err := g.checkHold(n); err != nil {
 		return err
 	}
-	var older, silent []string
-	for i := range members {
-		switch has := g.versions.get(members[i].ID); {
-		case has == 0 && !n.skipSilent:
-			silent = append(silent, members[i].Address)
-		case has != 0 && has < n.version:
-			older = append(older, members[i].Address)
-		}
+	older, silent := g.lagging(members, n.version)
+	if n.skipSilent {
+		silent = nil
 	}
 	if len(older)+len(silent) == 0 {
 		return nil
@@ -247,6 +217,20 @@ func (g *VersionGate) checkMembers(ctx context.Context, n need, members []Member
 		message += fmt.Sprintf(" These nodes don't answer, so their release is unknown: %s. Start, replace or remove them.", firstAddresses(silent))
 	}
 	return &versionError{message}
+}
+
+func isRemoving(m Member) bool { return m.State == vnodes.StateRemoving }
+
+// lagging returns the addresses of the members that have answered with a lower version, and of those that have not answered.
+func (g *VersionGate) lagging(members []Member, version byte) (older, silent []string) {
+	for i := range members {
+		if has := g.versions.get(members[i].ID); has == 0 {
+			silent = append(silent, members[i].Address)
+		} else if has < version {
+			older = append(older, members[i].Address)
+		}
+	}
+	return older, silent
 }
 
 // askVersions greets all members at once, which also exchanges holds with them.
@@ -270,29 +254,9 @@ func (g *VersionGate) askVersion(ctx context.Context, n *vnodes.Node) {
 		return
 	}
 	g.learnHold(&h)
-	if h.Version > 0 {
-		g.versions.set(n.ID, h.Version)
-		return
-	}
-	// Releases before version 10 report it only in their answer to VerbApplied. The first release answers nothing,
-	// and neither does a node that is no member yet.
-	if !h.clustered() {
-		g.versions.set(n.ID, firstClusterVersion-1)
-		return
-	}
-	done := make(chan struct{})
-	g.o.Transport.Send(&rpc.Call{To: peer, Verb: rpc.VerbApplied, Body: make([]byte, 8), Timeout: callTimeout, Done: func(body []byte, err error) {
-		defer close(done)
-		switch {
-		case err == nil && len(body) > 0:
-			g.versions.set(n.ID, body[0])
-		case err == nil:
-			g.versions.set(n.ID, 1)
-		}
-	}})
-	select {
-	case <-done:
-	case <-ctx.Done():
+	g.versions.set(n.ID, max(h.Version, 1))       // releases before firstClusterVersion report none
+	if g.TooOld() && h.Version >= g.o.Version-1 { // gossip, which would bring the news, has not begun
+		g.heard(peer, h.Epoch)
 	}
 }
 

@@ -3,6 +3,7 @@ package metalog
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// role is an entry of version 5.
 func role(name string) *Entry {
 	return &Entry{Kind: EntrySchema, Change: (&schema.Change{Op: schema.CreateRole, Name: name}).Append(nil)}
 }
@@ -62,24 +62,21 @@ func (m *machine) mustAccept(e *Entry) {
 
 func TestEntriesWaitForTheOldestMember(t *testing.T) {
 	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(EntryVersion, EntryVersion, 1)
+		w.bootstrapWith(EntryVersion, EntryVersion, PreviousVersion)
 		first, old := w.machines[1], w.machines[3]
-		first.mustAccept(keyspace("a"))
-		first.mustRefuse(role("r"), "Upgrade these nodes first: 10.0.0.3.")
-		old.off()
-		first.mustRefuse(role("r"), "Upgrade these nodes first: 10.0.0.3.")
-		first.restartAs(EntryVersion)
-		first.mustRefuse(role("r"), "their release is unknown: 10.0.0.3.")
-
-		old.restartAs(9)
+		newest := &Entry{Kind: EntryUpgrade, Upgrade: EntryVersion}
 		first.mustAccept(role("r"))
+		first.mustRefuse(newest, "Upgrade these nodes first: 10.0.0.3.")
+		old.off()
+		first.mustRefuse(newest, "Upgrade these nodes first: 10.0.0.3.")
+		first.restartAs(EntryVersion)
+		first.mustRefuse(newest, "their release is unknown: 10.0.0.3.")
+
+		old.restartAs(PreviousVersion)
 		if err := first.log.Require(context.Background(), EntryVersion, "X"); !errors.Is(err, ErrOlderMember) {
-			t.Errorf("Require with a member of version 9: %v", err)
+			t.Errorf("Require with a member of the previous release: %v", err)
 		}
-		time.Sleep(time.Minute)
-		if v := w.agree().Version; v != 0 {
-			t.Errorf("cluster version %d before the last member is upgraded", v)
-		}
+		w.wantVersion(PreviousVersion, "before the last member is upgraded")
 		old.restartAs(EntryVersion)
 		time.Sleep(2 * minUpgradePause)
 		if v := w.agree().Version; v != EntryVersion {
@@ -88,23 +85,8 @@ func TestEntriesWaitForTheOldestMember(t *testing.T) {
 	})
 }
 
-func TestGlobalIndexWaitsForVersion14(t *testing.T) {
-	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(EntryVersion, EntryVersion, 13)
-		table := schema.Change{Op: schema.CreateTable, Keyspace: "a", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{
-			{Name: "k", Type: "int", Kind: schema.PartitionKey}, {Name: "v", Type: "int", Kind: schema.Regular, Position: -1}}}
-		index := schema.Change{Op: schema.CreateIndex, Keyspace: "a", Name: "t", Index: schema.IndexDef{Column: "v", Using: schema.ClassGlobal}}
-		first, entry := w.machines[1], &Entry{Kind: EntrySchema, Change: index.Append(nil)}
-		first.mustAccept(keyspace("a"))
-		first.mustAccept(&Entry{Kind: EntrySchema, Change: table.Append(nil)})
-		first.mustRefuse(entry, "protocol version 14 or later. Upgrade these nodes first: 10.0.0.3.")
-		w.machines[3].restartAs(EntryVersion)
-		first.mustAccept(entry)
-	})
-}
-
 func TestDeadMemberIsNotTakenForAnOldOne(t *testing.T) {
-	for name, version := range map[string]byte{"a new cluster": EntryVersion, "during an upgrade": 9} {
+	for name, version := range map[string]byte{"a new cluster": EntryVersion, "during an upgrade": PreviousVersion} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
 				w.bootstrapWith(EntryVersion, EntryVersion, version)
@@ -118,20 +100,9 @@ func TestDeadMemberIsNotTakenForAnOldOne(t *testing.T) {
 	}
 }
 
-func TestKindsOfSchemaInUseDontWaitForAnUnknownMember(t *testing.T) {
-	simulate(t, 3, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(9, 9, 9)
-		first := w.machines[1]
-		first.mustAccept(role("before"))
-		w.machines[3].off()
-		first.restartAs(EntryVersion)
-		first.mustAccept(role("after"))
-	})
-}
-
 func TestMemberThatNeverAnsweredCanBeRemoved(t *testing.T) {
 	simulate(t, 5, 1, simnet.Faults{}, func(w *world) {
-		w.bootstrapWith(9, 9, 9, 9, 9)
+		w.bootstrapWith(slices.Repeat([]byte{PreviousVersion}, 5)...)
 		w.machines[4].off()
 		w.machines[5].off()
 		for _, m := range w.machines[1:4] {
@@ -172,7 +143,7 @@ func TestReplacingTheOnlyReplicaDependsOnTheClusterVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := new(Log).admit(t.Context(), moving, empty, giveUp); !errors.Is(err, ErrInvalid) {
+	if err := admit(moving, empty, giveUp); !errors.Is(err, ErrInvalid) {
 		t.Errorf("removing the replacement, which leaves no tokens: %v", err)
 	}
 }
@@ -181,7 +152,7 @@ func TestOlderNodeCannotJoinAnUpgradedCluster(t *testing.T) {
 	simulate(t, 2, 1, simnet.Faults{}, func(w *world) {
 		w.bootstrapWith(EntryVersion)
 		old := w.machines[2]
-		old.version = 9
+		old.version = PreviousVersion
 		old.on(1)
 		err := old.in()
 		if err == nil || !strings.Contains(err.Error(), "upgrade the node before it joins") {
@@ -204,28 +175,5 @@ func TestNewKindsOfEntryAreGated(t *testing.T) {
 		if v := (&Entry{Kind: kind, Change: []byte{7}}).Version(); v <= 9 {
 			t.Errorf("%s with a schema change of version 7 has version %d", kind, v)
 		}
-	}
-}
-
-func TestDatabasesKeepTheirMeaningsThroughAnUpgrade(t *testing.T) {
-	for from, want := range map[byte]string{16: "0.6", 17: ""} {
-		simulate(t, 2, 1, simnet.Faults{}, func(w *world) {
-			w.bootstrapWith(EntryVersion, from)
-			create, err := schema.DecodeChange(keyspace("db").Change)
-			if err != nil {
-				t.Fatal(err)
-			}
-			create.SQL().Place = &schema.Place{Database: "db", Schema: "public"}
-			w.machines[1].mustAccept(&Entry{Kind: EntrySchema, Change: create.Append(nil)})
-			w.machines[2].restartAs(EntryVersion)
-			for _, version := range []byte{17, EntryVersion} { // a feature of 0.7.0 is used before the upgrade ends
-				if err := w.machines[1].log.Require(context.Background(), version, "X"); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if got := w.agree().Catalog.CompatibilityOf("db"); got != want {
-				t.Errorf("from version %d, compatibility is %q, want %q", from, got, want)
-			}
-		})
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -50,7 +49,7 @@ func voterSeats(s *State) map[string]int {
 		}
 	}
 	spread := slices.ContainsFunc(s.Members, func(m Member) bool { return m.DC != s.Members[0].DC })
-	if !spread || !s.Has(feature.VoterSpread) { // older releases would undo each step
+	if !spread {
 		return nil
 	}
 	names := slices.DeleteFunc(s.settledDatacenters(), func(dc string) bool { return normal[dc] == 0 })
@@ -220,8 +219,7 @@ func (e *election) isSurplus(m *Member) bool {
 
 // isReplaceable reports whether a better member can take a voter's seat: one that is up, or in a rack with fewer voters.
 func (e *election) isReplaceable(m *Member) bool {
-	// Releases before feature.VoterSpread ignore racks, and would give the seat back.
-	mayMove := e.health(e.voters[0].ID) == Up && e.state.Has(feature.VoterSpread)
+	mayMove := e.health(e.voters[0].ID) == Up
 	isBetter := func(c *Member) bool { return e.health(m.ID) == LongDown || mayMove && e.rack(c)+1 < e.rack(m) }
 	if e.seats == nil {
 		return slices.ContainsFunc(e.candidates, isBetter)

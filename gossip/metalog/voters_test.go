@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -25,7 +24,7 @@ func healthOf(h Health, hosts ...int) func(vnodes.HostID) Health {
 // keyspace has replicas in the datacenters of holders.
 func spread(t *testing.T, members, holders string) *State {
 	s := founded(t, len(members))
-	s.Version, s.Ring = feature.VoterSpread.Since(), nil
+	s.Ring = nil
 	for i := range s.Members {
 		m := &s.Members[i]
 		if m.DC, m.Rack = members[i:i+1], "rack"; m.DC == "t" {
@@ -140,14 +139,5 @@ func TestTheFirstRackOfOneDatacenterGivesUpItsMajority(t *testing.T) {
 	}
 	if inRack["rack"] != 3 || inRack["0"] != 2 || inRack["1"] != 2 {
 		t.Errorf("the racks have these voters: %v", inRack)
-	}
-}
-
-// Members of older releases add voters up to MaxVoters, so two rules would undo each other's steps.
-func TestVotersStayDuringAnUpgrade(t *testing.T) {
-	s := spread(t, "aaab", "a")
-	s.Version = feature.VoterSpread.Since() - 1
-	if e, more := NextVoter(s, nil); more {
-		t.Errorf("%+v", e)
 	}
 }

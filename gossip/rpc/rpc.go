@@ -15,7 +15,7 @@ import (
 type Verb uint8
 
 const (
-	// VerbPing answers with the body of the request; releases up to 0.8.0 answer with an empty one.
+	// VerbPing answers with the body of the request.
 	VerbPing Verb = iota + 1
 	// VerbHello tells who one is (also to nodes without a cluster yet): see gossip/metalog's founding.
 	VerbHello

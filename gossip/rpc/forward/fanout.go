@@ -45,7 +45,7 @@ func (f *Forwarder) Fanout() Fanout { return Fanout{forwarder: f} }
 // Takes reports whether a call to a node should be added, instead of being sent.
 func (o *Fanout) Takes(n *vnodes.Node) bool {
 	f := o.forwarder
-	return f != nil && n.DC != f.opts.Datacenter && f.opts.Version() >= rpc.VerbForward.Since()
+	return f != nil && n.DC != f.opts.Datacenter
 }
 
 // Add takes a call to a node for which Takes is true. Its body is copied. parts are byte strings that occur in the body,

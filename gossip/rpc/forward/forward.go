@@ -19,8 +19,6 @@ type Options struct {
 	Transport  rpc.Transport
 	// Peer finds a member by its id.
 	Peer func(vnodes.HostID) (rpc.Peer, bool)
-	// Version is the protocol version that all members understand.
-	Version func() byte
 }
 
 // Forwarder is one node's part in forwarding. It is a Transport whose handlers also serve forwarded requests.

@@ -26,11 +26,10 @@ const (
 
 // world has node 0 in the east, and nodes 1 to 3 in the west. They answer VerbWrite with its body.
 type world struct {
-	t       *testing.T
-	net     *simnet.Network
-	ends    [4]*simnet.Node
-	nodes   [4]*Forwarder
-	version byte
+	t     *testing.T
+	net   *simnet.Network
+	ends  [4]*simnet.Node
+	nodes [4]*Forwarder
 
 	mu      sync.Mutex
 	crossed int // bytes of requests from the east
@@ -44,7 +43,7 @@ func peer(i int) rpc.Peer { return rpc.Peer{ID: node(i).ID, Addr: fmt.Sprintf("1
 
 func inWorld(t *testing.T, f func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, version: rpc.Version}
+		w := &world{t: t}
 		w.net = simnet.New(simnet.Options{
 			Settle: synctest.Wait, Faults: simnet.Faults{MinDelay: oneWay / 2, MaxDelay: oneWay}, Observe: w.observe,
 		})
@@ -53,7 +52,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 			w.ends[i] = w.net.Node(peer(i).Addr, rpc.Identity{HostID: node(i).ID, ClusterID: [16]byte{1}})
 			defer func() { _ = w.ends[i].Close() }()
 			w.nodes[i] = New(Options{
-				Self: node(i).ID, Datacenter: node(i).DC, Transport: w.ends[i], Version: func() byte { return w.version },
+				Self: node(i).ID, Datacenter: node(i).DC, Transport: w.ends[i],
 				Peer: func(id vnodes.HostID) (rpc.Peer, bool) { return peer(int(id[0]) - 1), true },
 			})
 			w.nodes[i].Handle(rpc.VerbWrite, func(in *rpc.Inbound) {
@@ -118,14 +117,11 @@ func TestAPayloadCrossesOnce(t *testing.T) {
 	})
 }
 
-func TestOnlyUpgradedNodesOfOtherDatacentersAreTaken(t *testing.T) {
+func TestOnlyNodesOfOtherDatacentersAreTaken(t *testing.T) {
 	inWorld(t, func(w *world) {
 		o, none := w.nodes[0].Fanout(), (*Forwarder)(nil).Fanout()
 		if !o.Takes(node(1)) || o.Takes(node(0)) || none.Takes(node(1)) {
 			t.Error("wrong nodes are taken")
-		}
-		if w.version = 15; o.Takes(node(1)) {
-			t.Error("a node is taken during an upgrade")
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -31,8 +30,6 @@ type player struct {
 	answers map[*scriptStep]string
 	// borrowed means that the scripts were recorded elsewhere, so that any step may wait for a lock.
 	borrowed bool
-	// omitted has the last release's answers to the borrowed steps that it does not understand.
-	omitted map[*scriptStep]string
 }
 
 // startPlayer starts a node with the settings and roles of a corpus.
@@ -41,7 +38,7 @@ func startPlayer(t *testing.T, s corpus, binary string) *player {
 	for _, kind := range []string{"write-request", "read-request", "range-request", "native-transport"} {
 		flags[kind+"-timeout"] = "30s" // a busy machine must not change an answer
 	}
-	p := &player{answers: map[*scriptStep]string{}, borrowed: s.borrowed()}
+	p := &player{answers: map[*scriptStep]string{}}
 	p.upgrade = upgrade{Cluster: e2e.NewCluster(t, 1, flags), t: t, ctx: e2e.Deadline(t, 15*time.Minute)}
 	p.Binary = binary
 	e2e.Start(t, p.Cluster, p.Nodes...)
@@ -92,8 +89,6 @@ func (p *player) play(scripts []script, restarted bool) {
 		case len(steps) == 0:
 		case steps[0].cql != nil:
 			p.playCQL(s.space, steps)
-		case s.create == "":
-			p.playSQL("nodedb", steps, monitor)
 		default:
 			p.playSQL(s.space, steps, monitor)
 		}
@@ -110,9 +105,6 @@ func (p *player) playCQL(keyspace string, steps []scriptStep) {
 	_, err = r.Answer(p.ctx, &conformance.Step{Statement: "USE " + keyspace})
 	p.must(err)
 	for i := range steps {
-		if p.omitted[&steps[i]] != "" {
-			continue
-		}
 		lines, err := r.Answer(p.ctx, steps[i].cql)
 		p.must(err)
 		p.answers[&steps[i]] = wording.ReplaceAllString(strings.Join(lines, "\n"), "$1")
@@ -157,12 +149,6 @@ func (p *player) playSQL(database string, steps []scriptStep, monitor *pgconn.Pg
 
 func (p *player) send(c *transcript.Conn, step *scriptStep, monitor *pgconn.PgConn) string {
 	text := step.text
-	// An omitted step leaves the transaction as the refusal did.
-	if refusal := p.omitted[step]; strings.HasSuffix(refusal, ", E") {
-		text = "BEGIN; SELECT 1 / 0"
-	} else if refusal != "" {
-		text = "ROLLBACK"
-	}
 	switch {
 	case !step.messages:
 		return p.query(c.PgConn, text)
@@ -170,17 +156,6 @@ func (p *player) send(c *transcript.Conn, step *scriptStep, monitor *pgconn.PgCo
 		return c.Send(text, monitor)
 	}
 	return transcript.Exchange(c.PgConn, text)
-}
-
-var notUnderstood = regexp.MustCompile(`ERROR (0A|2[25B]|3[BF]|42[^5]|XX)|(?m)^error 0x2[023]00`)
-
-// unknownSteps returns the answers that refuse a step, other than for a permission, a constraint or a conflict.
-func (p *player) unknownSteps() map[*scriptStep]string {
-	unknown := maps.Clone(p.answers)
-	maps.DeleteFunc(unknown, func(step *scriptStep, answer string) bool {
-		return step.text == "..." || !notUnderstood.MatchString(answer)
-	})
-	return unknown
 }
 
 // refusal returns the SQLSTATE of an error. Any other error ends the test.
@@ -226,9 +201,6 @@ func (p *player) query(c *pgconn.PgConn, text string) string {
 func (p *player) contents(scripts []script) map[string]string {
 	answers := map[string]string{}
 	for _, s := range scripts {
-		if s.create == "" {
-			continue
-		}
 		c, err := p.connect("", s.space)
 		p.must(err)
 		schemas := "= '" + s.space + "'"

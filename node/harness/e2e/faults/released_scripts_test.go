@@ -66,41 +66,11 @@ var corpora = []corpus{
 	{"cql_values", "", "testdata/conform", "^(types|functions)", "", parseCQL},
 	{"cql_other", "", "testdata/conform", "", "", parseCQL},
 	{"privileges", "upgraded held", "query/sql/oracle/testdata", "^privileges", "roles.yaml", parseGrants},
-	{"stored", "fresh upgraded held", "query/sql/oracle/testdata", "", "", parseSQL(inDatabase)},
-	{"cases", "fresh held", "query/sql/oracle/testdata/cases", "", "", parseSQL(inKeyspace)},
-	{"calls", "fresh", "query/sql/oracle/testdata/calls", "", "", parseSQL("")},
+	{"stored", "upgraded held", "query/sql/oracle/testdata", "", "", parseSQL(inDatabase)},
+	{"cases", "held", "query/sql/oracle/testdata/cases", "", "", parseSQL(inKeyspace)},
 	{"bulk", "", sessionFolders, "^(large|migrations|conflicts|foreignkeys|effects)", "", parseSession},
 	{"concurrent", "", sessionFolders, "locks|^(waiting|hermitage|lost_updates)", "", parseSession},
 	{"sessions", "upgraded held", sessionFolders, "", "", parseSession},
-}
-
-// These suffixes name corpora whose transcripts were not written for the last release, or not for a database.
-// The steps that the last release understands are a program of that release all the same.
-const (
-	newer = "_newer"       // this release's new and changed transcripts
-	moved = "_in_database" // transcripts for a keyspace, played in a database through the PostgreSQL port
-)
-
-// allCorpora adds the borrowed corpora, which only -upgrade-full plays.
-func allCorpora() []corpus {
-	all := slices.Clone(corpora)
-	for _, s := range corpora {
-		switch {
-		case s.name == "cases":
-			all = append(all, corpus{s.name + moved, "", s.folders, s.files, "", parseSQL(inDatabase)})
-		case strings.HasPrefix(s.name, "cql"):
-			all = append(all, corpus{s.name + moved, "", s.folders, s.files, "", parseCQLAsSQL})
-		}
-	}
-	for _, s := range all {
-		s.name, s.short = s.name+newer, ""
-		all = append(all, s)
-	}
-	return all
-}
-
-func (s corpus) borrowed() bool {
-	return strings.HasSuffix(s.name, newer) || strings.HasSuffix(s.name, moved)
 }
 
 // added returns the scripts that this release has added or changed.
@@ -143,9 +113,6 @@ func readText(t *testing.T, path string) string {
 
 // restartAt returns the step before which the node is upgraded. The last release thus creates most tables, and some rows.
 func (s *script) restartAt() int {
-	if s.create == "" {
-		return 0
-	}
 	at := len(s.steps) / 3
 	for at > 0 && s.steps[at].joined {
 		at--
@@ -162,17 +129,6 @@ func parseCQL(t *testing.T, s script, text string) []script {
 	for i := range steps {
 		s.steps = append(s.steps, scriptStep{text: steps[i].Statement, cql: &steps[i]})
 	}
-	return []script{s}
-}
-
-// parseCQLAsSQL leaves out the steps that need CQL's protocol, and those whose answers vary.
-func parseCQLAsSQL(t *testing.T, s script, text string) []script {
-	for _, step := range parseCQL(t, s, text)[0].steps {
-		if step.cql.Values == nil && step.cql.Options == "" && !strings.Contains(step.text, "'now'") {
-			s.steps = append(s.steps, scriptStep{text: step.text})
-		}
-	}
-	s.space, s.create = s.file, inDatabase
 	return []script{s}
 }
 

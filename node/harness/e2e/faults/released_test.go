@@ -9,13 +9,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 )
@@ -26,14 +24,12 @@ var upgradeFull = flag.Bool("upgrade-full", false, "play all transcripts and the
 // lives are the ways in which a node comes to run this release.
 var lives = []string{"fresh", "upgraded", "held"}
 
+// lives leaves out fresh nodes, which have their own release's transcripts.
 func (s corpus) lives() []string {
-	switch {
-	case !*upgradeFull:
-		return strings.Fields(s.short)
-	case s.borrowed():
-		return []string{"fresh", "upgraded"}
+	if *upgradeFull {
+		return lives[1:]
 	}
-	return lives
+	return strings.Fields(s.short)
 }
 
 func needRelease(t *testing.T) {
@@ -42,25 +38,14 @@ func needRelease(t *testing.T) {
 	}
 }
 
-// releasedVersion returns the number of the last release, such as 0.7.0, and its protocol version.
-func releasedVersion(t *testing.T) (number string, protocol int) {
+// releasedVersion returns the number of the last release, such as 0.9.0.
+func releasedVersion(t *testing.T) string {
 	out, err := exec.CommandContext(t.Context(), *upgradeFrom, "version").Output()
-	m := regexp.MustCompile(`(?s)nodedb (\S+).*metadata (\d+)`).FindStringSubmatch(string(out))
+	m := regexp.MustCompile(`nodedb (\S+)`).FindStringSubmatch(string(out))
 	if err != nil || m == nil {
 		t.Fatalf("the last release does not print its version: %v\n%s", err, out)
 	}
-	protocol, _ = strconv.Atoi(m[2]) // it has only digits
-	return m[1], protocol
-}
-
-// needLife skips the lives that wait for an upgrade to be finished or held, if the protocol version has not changed.
-func needLife(t *testing.T, life string) {
-	if *upgradeFrom == "" {
-		t.Skip("needs -upgrade-from")
-	}
-	if _, protocol := releasedVersion(t); life != "fresh" && protocol == rpc.Version {
-		t.Skip("the last release has this release's protocol version")
-	}
+	return m[1]
 }
 
 // judgeDifferences returns a complaint for each difference of a group without a correction, and for each correction
@@ -72,8 +57,7 @@ func judgeDifferences(corrections, group, played string, differences map[string]
 		name, ours := strings.CutPrefix(strings.Replace(name, "/*/", "/"+filepath.Base(group)+"/", 1), group+"/")
 		parts := strings.Split(line+"/", "/")
 		known := (parts[1] == "*" || slices.Contains(lives, parts[1])) &&
-			(parts[0] == "manual" || parts[0] == "commands" ||
-				slices.ContainsFunc(allCorpora(), func(c corpus) bool { return c.name == parts[0] }))
+			(parts[0] == "manual" || slices.ContainsFunc(corpora, func(c corpus) bool { return c.name == parts[0] }))
 		switch {
 		case line == "" || line[0] == '#':
 		case strings.TrimSpace(reason) == "":
@@ -103,13 +87,8 @@ func TestCorrectionsMatchDifferences(t *testing.T) {
 
 // wantCorrections judges the differences of a group. played matches the names of those that could have been found.
 func wantCorrections(t *testing.T, group, played string, differences map[string]string) {
-	number, _ := releasedVersion(t)
-	file := "testdata/corrections-" + number + ".txt"
-	corrections := readText(t, file)
-	if _, err := os.Stat(file + ".full"); err == nil && *upgradeFull { // these are of programs that a short run leaves out
-		corrections += readText(t, file+".full")
-	}
-	if complaints := judgeDifferences(corrections, group, played, differences); len(complaints) > 0 {
+	file := "testdata/corrections-" + releasedVersion(t) + ".txt"
+	if complaints := judgeDifferences(readText(t, file), group, played, differences); len(complaints) > 0 {
 		t.Errorf("Keep the last release's answers, or say in %s why they were wrong:\n%s", file, strings.Join(complaints, "\n"))
 	}
 }
@@ -118,7 +97,7 @@ func wantCorrections(t *testing.T, group, played string, differences map[string]
 func TestReleasedTranscripts(t *testing.T) {
 	needRelease(t)
 	t.Parallel()
-	for _, s := range allCorpora() {
+	for _, s := range corpora {
 		if len(s.lives()) > 0 {
 			t.Run(s.name, s.compare)
 		}
@@ -136,24 +115,15 @@ func (s corpus) parallel(t *testing.T) {
 func (s corpus) compare(t *testing.T) {
 	s.parallel(t)
 	scripts := s.scripts(t, *upgradeSource)
-	if strings.HasSuffix(s.name, newer) {
-		if scripts = s.added(t); len(scripts) == 0 {
-			return
-		}
-	} else if len(scripts) == 0 {
+	if len(scripts) == 0 {
 		t.Fatalf("the release has no such transcripts in %s", s.folders)
 	}
-	released := playLife(t, s, scripts, "released", nil)
+	released := playLife(t, s, scripts, "released")
 	released.must(released.Nodes[0].Kill())
-	var omitted map[*scriptStep]string
-	if s.borrowed() {
-		omitted = released.unknownSteps()
-	}
 	for _, life := range s.lives() {
 		t.Run(life, func(t *testing.T) {
-			needLife(t, life)
 			s.parallel(t)
-			p := playLife(t, s, scripts, life, omitted)
+			p := playLife(t, s, scripts, life)
 			differences := compareAnswers(scripts, released, p)
 			if life == "held" {
 				maps.Copy(differences, p.goBack(s, scripts))
@@ -164,16 +134,12 @@ func (s corpus) compare(t *testing.T) {
 }
 
 // playLife restarts the node at the same steps in each life, so that sessions and sequences are alike.
-func playLife(t *testing.T, s corpus, scripts []script, life string, omitted map[*scriptStep]string) *player {
-	first, then := *upgradeFrom, e2e.Binary()
-	switch life {
-	case "released":
-		then = first
-	case "fresh":
-		first = then
+func playLife(t *testing.T, s corpus, scripts []script, life string) *player {
+	then := e2e.Binary()
+	if life == "released" {
+		then = *upgradeFrom
 	}
-	p := startPlayer(t, s, first)
-	p.omitted = omitted
+	p := startPlayer(t, s, *upgradeFrom)
 	n := p.Nodes[0]
 	if life == "held" {
 		p.Flags["hold-upgrade"] = "true"
@@ -218,7 +184,7 @@ func compareAnswers(scripts []script, released, current *player) map[string]stri
 	for _, s := range scripts {
 		for i := range s.steps {
 			step := &s.steps[i]
-			if want, got := released.answers[step], current.answers[step]; got != want && current.omitted[step] == "" {
+			if want, got := released.answers[step], current.answers[step]; got != want {
 				name := fmt.Sprintf("%s:%d %s", s.file, i+1, digestOf(got))
 				differences[name] = fmt.Sprintf("  %s> %.300q\n%s", step.conn, step.text, contrast(want, got))
 			}
@@ -260,7 +226,6 @@ func TestReleasedManual(t *testing.T) {
 			pages = "."
 		}
 		t.Run(life, func(t *testing.T) {
-			needLife(t, life)
 			t.Parallel()
 			binary := wrapper
 			if life == "fresh" {

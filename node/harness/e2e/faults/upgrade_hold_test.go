@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // wantHeld checks that every node reports the hold, at the cluster version of the earlier release.
@@ -45,40 +44,13 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	})
 	t.Run("held", func(t *testing.T) {
 		t.Setenv("NODEDB_HOLD_UPGRADE", "true")
-		needLife(t, "held")
 		u := startUpgrade(t, 1)
 		u.restart(u.Nodes[0], e2e.Binary())
 		u.wantHeld(u.from)
 		host := e2e.CQLHost(u.Nodes[0])
 		e2e.Operate(t, 0, "", "shell", host, "-e", "CREATE DATABASE held; CREATE TABLE held.t (k text PRIMARY KEY)")
-		for _, since17 := range []string{
-			`CHECK (k COLLATE "sv-x-icu" < 'z')`, "CHECK (digest(k, 'md5') <> '')", "a int[] DEFAULT '{NULL}'",
-		} {
-			status, says := 0, "" // a hold takes nothing away that the earlier release has
-			if !feature.Constraints.In(byte(u.from)) {
-				status, says = 2, "finish the upgrade"
-			}
-			e2e.Operate(t, status, says, "shell", host, "-e", "ALTER TABLE held.t ADD "+since17)
-		}
 		u.must(u.Nodes[0].Kill())
 		u.Binary = *upgradeFrom
 		u.must(u.Nodes[0].Start(e2e.Deadline(t, time.Minute)))
 	})
-}
-
-// The earlier release ignored a single node's join list. If the node joined that cluster now, it could not go back.
-func TestUpgradeOfOneNodeWithAForeignSeed(t *testing.T) {
-	t.Setenv("NODEDB_HOLD_UPGRADE", "true")
-	needLife(t, "held")
-	const firstWithJoinLists = 18
-	if release, protocol := releasedVersion(t); protocol >= firstWithJoinLists {
-		t.Skipf("%s follows a single node's join list too", release)
-	}
-	u, other := startUpgrade(t, 1), e2e.NewCluster(t, 1, nil)
-	e2e.Start(t, other, other.Nodes...)
-	n := u.Nodes[0]
-	n.Flags = map[string]string{"join": other.Nodes[0].Endpoint("storage_port")}
-	u.restart(n, e2e.Binary())
-	e2e.Operate(t, 0, "held at protocol version "+e2e.Itoa(u.from), "status", e2e.HostFlag(n))
-	u.restart(n, *upgradeFrom)
 }

@@ -15,7 +15,6 @@ import (
 )
 
 // During a rolling upgrade, every node answers queries, and with the meaning that its own release gives a function.
-// floor(0.3 / 0.1) is 2 in releases of protocol version 11, and 3 since.
 func TestQueriesDuringUpgrade(t *testing.T) {
 	if *upgradeFrom == "" {
 		t.Skip("needs -upgrade-from")

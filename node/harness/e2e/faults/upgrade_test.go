@@ -3,9 +3,7 @@ package faults
 import (
 	"context"
 	"flag"
-	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,11 +13,11 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 )
 
-var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of an earlier release, for TestRollingUpgrade")
+var upgradeFrom = flag.String("upgrade-from", "", "`BINARY` of the last release, for TestRollingUpgrade")
 
-// changeSchemaDuringUpgrade makes one change of each version through an upgraded node. While older nodes remain, a
-// change may be refused with their names. Any change that stops an older node fails the wait that follows.
-func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspace string, finished bool) {
+// changeSchemaDuringUpgrade makes changes of many kinds through an upgraded node. Any change that stops an older node
+// fails the wait that follows.
+func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspace string) {
 	t.Helper()
 	client := e2e.Dial(t, through)
 	e2e.Exec(t, client, "CREATE KEYSPACE "+keyspace+e2e.SimpleRF3, "USE "+keyspace, "CREATE TABLE t (k int PRIMARY KEY, v int)")
@@ -37,27 +35,7 @@ func changeSchemaDuringUpgrade(t *testing.T, through *localcluster.Node, keyspac
 		"CREATE TABLE accounts (k int PRIMARY KEY, n int) WITH transactional_mode = 'mixed_reads'",
 		"CREATE TABLE users (k int PRIMARY KEY, mail text UNIQUE)",
 	} {
-		_, err := client.Query(e2e.Deadline(t, 30*time.Second), statement, nil)
-		if err != nil && (finished || !strings.Contains(err.Error(), "Upgrade these nodes first")) {
-			t.Errorf("%s: %v", statement, err)
-		}
-	}
-}
-
-// mergeCountersDuringUpgrade expects a warning if, and only if, the older nodes record no cluster version. Those
-// releases may hide part of a restored counter.
-func mergeCountersDuringUpgrade(t *testing.T, through *localcluster.Node) {
-	t.Helper()
-	destination := t.TempDir()
-	e2e.Exec(t, e2e.Dial(t, through), "CREATE TABLE chaos.hits (k int PRIMARY KEY, n counter)", "UPDATE chaos.hits SET n = n + 1 WHERE k = 1")
-	e2e.Operate(t, 0, "3 nodes", "backup", destination, "chaos.hits", e2e.HostFlag(through))
-	status, err := through.Status(e2e.Deadline(t, time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := e2e.Operate(t, 0, "(?s).*Restored.*", "restore", destination, "--merge", e2e.HostFlag(through))
-	if warned := strings.Contains(out, "Some nodes run an older release"); warned != (status.ClusterVersion == 0) {
-		t.Fatalf("restore at cluster version %d: warning is %v:\n%s", status.ClusterVersion, warned, out)
+		e2e.Exec(t, client, statement)
 	}
 }
 
@@ -139,41 +117,35 @@ func (u *upgrade) wantRows(n *localcluster.Node, loads []*localcluster.Workload)
 	}
 }
 
-// While clients write at QUORUM, three nodes of an earlier release get this one, one after the other, and the schema
-// changes after each; a fourth joins; a backup is taken. An upgrade from the last release is held meanwhile: all four
-// nodes then go back, are upgraded again, and the upgrade is finished. No node stops, no acknowledged write is lost, and
-// both releases restore from the backup all writes that were acknowledged before it.
+// While clients write at QUORUM, three nodes of the last release get this one, one after the other, and the schema
+// changes after each; a fourth joins; a backup is taken. The upgrade is held meanwhile: all four nodes then go back, are
+// upgraded again, and the upgrade is finished. No node stops, no acknowledged write is lost, and both releases restore
+// from the backup all writes that were acknowledged before it.
 func TestRollingUpgrade(t *testing.T) {
 	u, destination := startUpgrade(t, 3), t.TempDir()
-	first, held := u.Nodes[0], u.from >= rpc.Version-3 && u.from < rpc.Version
+	first := u.Nodes[0]
 	e2e.Exec(t, e2e.Dial(t, first), "CREATE KEYSPACE chaos"+e2e.SimpleRF3)
-	hasBackups := exec.CommandContext(u.ctx, *upgradeFrom, "help", "backup").Run() == nil // the first release has none
 	for i, n := range u.Nodes {
 		u.during(u.Nodes[(i+1)%3], func() {
 			u.restart(n, e2e.Binary())
-			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i), i == len(u.Nodes)-1)
+			changeSchemaDuringUpgrade(t, n, "step"+e2e.Itoa(i))
 		})
-		if i == 0 && held {
+		if i == 0 {
 			e2e.Operate(t, 1, "NODEDB_HOLD_UPGRADE", "upgrade", "hold", e2e.HostFlag(u.Nodes[1]))
 			e2e.Operate(t, 0, "is held", "upgrade", "hold", e2e.HostFlag(n))
 			e2e.Operate(t, 1, "Upgrade these nodes first", "upgrade", "finish", e2e.HostFlag(n))
-		}
-		if i == 0 && hasBackups {
-			mergeCountersDuringUpgrade(t, n)
 		}
 	}
 	u.during(first, func() { u.must(u.Plan().Start(u.ctx)) })
 	backedUp, joined := u.loads, u.Nodes[3]
 	u.during(first, func() { e2e.Operate(t, 0, "4 nodes", "backup", destination, e2e.HostFlag(first)) })
-	if held {
-		u.wantHeld(u.from)
-		u.roll(*upgradeFrom)
-		u.wantRows(joined, u.loads)
-		u.wantRestored(*upgradeFrom, destination, backedUp)
-		u.roll(e2e.Binary())
-		u.wantHeld(u.from)
-		u.during(first, func() { e2e.Operate(t, 0, "is finished", "upgrade", "finish", e2e.HostFlag(joined)) })
-	}
+	u.wantHeld(u.from)
+	u.roll(*upgradeFrom)
+	u.wantRows(joined, u.loads)
+	u.wantRestored(*upgradeFrom, destination, backedUp)
+	u.roll(e2e.Binary())
+	u.wantHeld(u.from)
+	u.during(first, func() { e2e.Operate(t, 0, "is finished", "upgrade", "finish", e2e.HostFlag(joined)) })
 	for _, n := range u.Nodes {
 		u.must(n.Await(u.ctx, func(s api.Status) bool { return s.ClusterVersion == rpc.Version && !s.UpgradeHeld }))
 	}
