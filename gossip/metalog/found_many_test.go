@@ -157,7 +157,7 @@ func TestSimFoundingThroughOneName(t *testing.T) {
 func (w *world) startMembers() {
 	snapshot := largeState(w.t, len(w.machines)-1).Append(nil)
 	for _, m := range w.machines[1:] {
-		m.store.m[keySnapshot], m.version = snapshot, firstClusterVersion-1 // so that no upgrade begins
+		m.store.m[keySnapshot] = snapshot
 	}
 	w.startThrough(allMachines, 3)
 }

@@ -22,7 +22,7 @@ func largeState(t *testing.T, n int) *State {
 		slices.Sort(tokens)
 		f.Nodes = append(f.Nodes, vnodes.Node{ID: host(i), Address: ip(i), DC: "dc", Rack: "r", Weight: 16, Tokens: tokens})
 	}
-	s, _, err := Apply(nil, &Entry{Kind: EntryFound, ID: proposalID(0), Found: f})
+	s, _, err := Apply(nil, &Entry{Kind: EntryFound, ID: proposalID(0), Found: f, Upgrade: EntryVersion})
 	if err != nil {
 		t.Fatal(err)
 	}
