@@ -108,9 +108,9 @@ func TestHintsAndStaticColumnsLoseExpiredValues(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	tell(t, 3, 1<<30, func(s story) {
 		const writes, size = 10, 1 << 20 // two values each, which fill a segment of hints
-		s.play(`
-			CREATE TABLE check.e (p int, c int, s text STATIC, v text, PRIMARY KEY (p, c))
-			INSERT INTO check.e (p, c, s, v) VALUES (1, 0, 'older', 'older')`)
+		s.play("CREATE TABLE check.e (p int, c int, s text STATIC, v text, PRIMARY KEY (p, c))")
+		// At a lower level the kill could leave a hint whose replay begins, and such a segment is not rewritten.
+		s.must(consistency.All, "INSERT INTO check.e (p, c, s, v) VALUES (1, 0, 'older', 'older')")
 		s.kill(3)
 		for p := range writes {
 			s.play(fmt.Sprintf("INSERT INTO check.e (p, c, s, v) VALUES (%d, 0, '%s', '%[2]s') USING TTL %d",
