@@ -79,7 +79,8 @@ var readWaits = []diskCase{
 	{10, coldSQL, "BEGIN; DELETE FROM @ WHERE p IN (KEYS)"},
 	{4, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(101, 164)"},
 	{16, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(101, 356)"},
-	{3, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
+	// Rows are changed in lanes by the hash of their key, and the longest lane has four of these keys.
+	{4, coldSQL, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
 	{9, coldSQL, "BEGIN{ UPDATE @ SET v = 2 WHERE p IN (KEYS); }COMMIT"},
 	{14, coldUnique, "SQL: SELECT sum(p + v) FROM @ WHERE c IN (KEYS) => 2144"},
 	{12, coldUnique, "BEGIN; INSERT INTO @ (p) SELECT generate_series(1, 64) ON CONFLICT (p) DO UPDATE SET v = 2"},
