@@ -23,8 +23,23 @@ var (
 	bulkRequests = sizes.Vary("coordinator.bulkRequests", 3, 1)
 )
 
-// bulkAttempts is how often a request is sent that a replica was too busy for. The pauses add up to four seconds.
-const bulkAttempts = 9
+// maxRefusals is how often Persist repeats a write. The pauses double, and add up to about eight seconds.
+const maxRefusals = 13
+
+// Persist runs one write of a long statement or job, and repeats it while it is refused for overload. It also repeats it
+// after the errors for which mayRepeat is true; that may be nil. It returns the write's last error, even if ctx has ended.
+func Persist(ctx context.Context, mayRepeat func(error) bool, write func() error) error {
+	for refusals := 0; ; refusals++ {
+		err := write()
+		if err == nil || refusals == maxRefusals {
+			return err
+		}
+		refused := errors.As(err, new(*Overloaded)) || mayRepeat != nil && mayRepeat(err)
+		if !refused || clock.Sleep(ctx, time.Millisecond<<refusals) != nil {
+			return err
+		}
+	}
+}
 
 // WriteBulk sends any number of plain writes at QUORUM, in the order in which replicas store them. The writes must have
 // their timestamps, so that a request can be repeated. After an error, any of them may have been applied.
@@ -60,17 +75,12 @@ func inStoredOrder(v, w *Write) int {
 }
 
 func sendBulk(ctx context.Context, write func(context.Context, *WriteRequest, func(error)), writes []*Write) error {
-	for attempt := 1; ; attempt++ {
+	timedOut := func(err error) bool { return errors.As(err, new(*Timeout)) }
+	return Persist(ctx, timedOut, func() error {
 		r := &WriteRequest{Level: consistency.Quorum, Kind: WriteUnloggedBatch, Writes: make([]Write, len(writes))}
 		for i, w := range writes {
 			r.Writes[i] = *w
 		}
-		err := WriteAndWait(ctx, write, r)
-		if busy := errors.As(err, new(*Overloaded)) || errors.As(err, new(*Timeout)); !busy || attempt == bulkAttempts {
-			return err
-		}
-		if err := clock.Sleep(ctx, 8*time.Millisecond<<attempt); err != nil {
-			return err
-		}
-	}
+		return WriteAndWait(ctx, write, r)
+	})
 }

@@ -3,10 +3,8 @@ package undo
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -23,12 +20,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
-)
-
-const (
-	// A write that was refused is sent again maxRefusals times. The pauses double, and add up to about ten seconds.
-	maxRefusals = 10
-	firstPause  = 10 * time.Millisecond
 )
 
 var (
@@ -107,13 +98,8 @@ func (r *run) writesOf(rows []*undoneRow) (writes []coordinator.Write) {
 
 // persist repeats a write that an overloaded node or a conflict has refused.
 func persist(ctx context.Context, write func() error) error {
-	for refusals := 0; ; refusals++ {
-		err := write()
-		refused := errors.As(err, new(*coordinator.Overloaded)) || err != nil && sqlstate.Of(err) == "40001"
-		if !refused || refusals == maxRefusals || clock.Sleep(ctx, firstPause<<refusals) != nil {
-			return err
-		}
-	}
+	conflicts := func(err error) bool { return sqlstate.Of(err) == "40001" }
+	return coordinator.Persist(ctx, conflicts, write)
 }
 
 func (r *run) write(ctx context.Context, rows []*undoneRow) error {

@@ -32,10 +32,6 @@ var (
 	maxRequests  = sizes.Vary("exec.maxRequests", 8, 1)
 )
 
-// maxRefusals is how often a request that an overloaded node refused is sent again. The pauses double, and add up
-// to about eight seconds.
-const maxRefusals = 13
-
 // Bound is a planned INSERT, UPDATE or DELETE of one row, with the values of its bind parameters.
 type Bound struct {
 	Plan   *plan.Plan
@@ -310,19 +306,9 @@ func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 	return err
 }
 
-// whileOverloaded repeats a request for as long as it is refused for overload, up to maxRefusals times.
+// whileOverloaded repeats a request while it is refused for overload, and after no other error (invariant 2).
 func (w *RowWriter) whileOverloaded(try func() error) error {
-	for refusals := 0; ; refusals++ {
-		err := try()
-		if err == nil || refusals == maxRefusals || !errors.As(err, new(*coordinator.Overloaded)) {
-			return err
-		}
-		select {
-		case <-time.After(time.Millisecond << refusals):
-		case <-w.ctx.Done():
-			return err
-		}
-	}
+	return coordinator.Persist(w.ctx, nil, try)
 }
 
 // count records the outcome of a request that had so many rows.
