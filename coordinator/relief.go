@@ -2,22 +2,16 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
-	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 // Relief spares the replicas of hot partitions. Package hot implements it; this file decides which requests go there.
 type Relief interface {
-	// ReadCopy answers a read of one partition from a leased copy, if it has one. now is after the read's arrival.
-	ReadCopy(r *ReadRequest, now time.Time) (page []byte, ok bool)
 	// ShareRead and CombineWrite let a request travel in a group with others for its partition. They do not block.
 	ShareRead(WaitingRead)
 	CombineWrite(WaitingWrite)
@@ -106,29 +100,3 @@ func (c *Coordinator) reopens(w *Write) bool {
 	_, err := admitTimestamp(c.Cluster.View(), w.Table, row.OnlyToken(w.Mutation.Token), w.Mutation.MinTimestamp())
 	return err != nil
 }
-
-// PlanLease returns the message of a leased read, and the replicas that an ordinary read would query first. They must
-// be in this datacenter: otherwise their local writes would wait for a revocation to cross the WAN.
-func (c *Coordinator) PlanLease(view *view.View, r *ReadRequest) (
-	m message.ReadMessage, replicas []*vnodes.Node, err error) {
-	op := &readOp{c: c, r: r, spec: r.Spec, view: view}
-	if err := op.plan(); err != nil {
-		return m, nil, err
-	}
-	var near []*vnodes.Node
-	for _, n := range op.mu.candidates {
-		if n.DC == c.DC {
-			near = append(near, n)
-		}
-	}
-	if op.owners.Moving() || len(near) == 0 || !op.mu.tracker.Enough(near) {
-		return m, nil, errNotLeasable
-	}
-	op.mu.candidates = near
-	replicas = near[:op.enough()]
-	m = message.ReadMessage{Fence: op.fence(), Spec: r.Spec}
-	m.Spec.Count = r.Spec.Count && op.single
-	return m, replicas, nil
-}
-
-var errNotLeasable = errors.New("the replicas are moving, or in another datacenter")

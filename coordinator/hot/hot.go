@@ -1,5 +1,4 @@
-// Package hot relieves the replicas of hot partitions. Concurrent requests for a partition travel in groups, and a
-// partition that is read often is served from copies under leases.
+// Package hot relieves the replicas of hot partitions: concurrent requests for a partition travel in groups.
 // Start reading at Coordinator.
 package hot
 
@@ -7,10 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
-	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -18,7 +15,6 @@ import (
 type Core interface {
 	coordinator.Sender
 	Identify(v *view.View, m *row.Mutation, time int64) error
-	PlanLease(*view.View, *coordinator.ReadRequest) (message.ReadMessage, []*vnodes.Node, error)
 }
 
 // Coordinator implements coordinator.Relief. Requests wait in a queue, and travel in groups: shared_read.go has the
@@ -33,7 +29,6 @@ type Coordinator struct {
 
 	reads  pressure.Grouper[readKey, coordinator.WaitingRead]
 	writes pressure.Grouper[writeKey, coordinator.WaitingWrite]
-	copies copies
 	recent pressure.Recent
 	stats  Stats
 }
@@ -42,8 +37,6 @@ type Coordinator struct {
 type Stats struct {
 	// SharedReads and CombinedWrites count the requests for hot partitions that made no trip of their own.
 	SharedReads, CombinedWrites atomic.Int64
-	// CopiedReads counts the reads that a copy answered, and CopyFetches the attempts to get or renew a copy.
-	CopiedReads, CopyFetches atomic.Int64
 }
 
 // New returns a Coordinator that sends through core, and shares its options. The caller sets it as core.Relief.
@@ -56,6 +49,5 @@ func New(core *coordinator.Coordinator) *Coordinator {
 // Stats returns the counters.
 func (c *Coordinator) Stats() *Stats { return &c.stats }
 
-// Relieved returns the n partitions with the most requests that travelled in groups, or used a copy, in the
-// last minute or two.
+// Relieved returns the n partitions with the most requests that travelled in groups in the last minute or two.
 func (c *Coordinator) Relieved(n int) []pressure.Hot { return c.recent.Top(n) }

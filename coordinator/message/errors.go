@@ -97,8 +97,6 @@ func AsRemote(err error) error {
 		return &rpc.RemoteError{Code: rpc.CodeDropped, Message: err.Error()}
 	case errors.Is(err, storeapi.ErrDiskFull):
 		return &rpc.RemoteError{Code: rpc.CodeDiskFull, Message: err.Error()}
-	case errors.Is(err, storeapi.ErrLeased):
-		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: err.Error()}
 	case errors.Is(err, storeapi.ErrFull):
 		return &rpc.RemoteError{Code: rpc.CodeFull, Message: err.Error()}
 	case errors.Is(err, storeapi.ErrTooLarge):

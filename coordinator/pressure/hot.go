@@ -35,8 +35,6 @@ type Requests struct {
 	Reads, Writes int64
 	// Shared counts the Reads, and Combined the Writes, that needed no trip to the replicas of their own.
 	Shared, Combined int64
-	// Copied counts the Reads that their coordinator answered from its copy of the partition.
-	Copied int64
 	// Appends counts the Writes that added a row without a TTL before or behind all rows that were written so far.
 	Appends int64
 }
@@ -52,7 +50,6 @@ func (r *Requests) Add(o Requests) {
 	r.Reads += o.Reads
 	r.Writes += o.Writes
 	r.Shared += o.Shared
-	r.Copied += o.Copied
 	r.Combined += o.Combined
 	r.Appends += o.Appends
 }

@@ -10,7 +10,7 @@ import (
 // RecentPeriod is how far Recent looks back: at least once, and at most twice as far.
 const RecentPeriod = time.Minute
 
-// Recent counts the requests that made their trips in groups or needed none, by partition. The zero value is ready.
+// Recent counts the requests that made their trips in groups, by partition. The zero value is ready.
 type Recent struct {
 	mu              sync.Mutex
 	since           time.Time // when current began
@@ -23,14 +23,6 @@ func (r *Recent) NoteReads(table row.StorageID, key []byte, reads int64) {
 	defer r.mu.Unlock()
 	r.turn()
 	r.current.note(Partition{table, string(key)}, Requests{Reads: reads, Shared: reads - 1})
-}
-
-// NoteCopied counts reads that a copy answered.
-func (r *Recent) NoteCopied(table row.StorageID, key []byte, reads int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.turn()
-	r.current.note(Partition{table, string(key)}, Requests{Reads: reads, Copied: reads})
 }
 
 // NoteWrites counts writes to one partition that were combined.

@@ -16,7 +16,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/outbox"
-	"github.com/nodedb/nodedb/coordinator/pressure"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -75,9 +74,6 @@ type Options struct {
 	Incarnation uint64
 	// Paxos has the settings of the acceptor.
 	Paxos acceptor.Options
-	// Leasing lets the replica grant read leases; nil: it grants none. Revoke is hot.Coordinator.Revoke, and required with it.
-	Leasing LeaseStore
-	Revoke  func(holder rpc.Peer, p pressure.Partition, done func(error))
 	// Scheduler runs the reads of other nodes, and is told of short requests. It may be nil.
 	Scheduler *sched.Scheduler
 	// Reduce applies a message's Reduction to a page. Without it, or if it fails, the whole page is sent.
@@ -92,7 +88,6 @@ type Replica struct {
 
 	readers *readers
 	writer  *writer
-	leases  leases
 	fences  schemaFences
 	hinted  atomic.Int64 // when hints last came, ns
 	counts  counts
@@ -120,7 +115,6 @@ func New(o Options) *Replica {
 	}, o.Paxos)
 	r.Outbox = r.Acceptor.Outbox
 	r.writer.wrote, r.writer.reads = r.Outbox.Wrote, o.WriteReads
-	r.leases.r, r.writer.leasing = r, o.Leasing
 	if o.QueuedBytes > 0 {
 		r.writer.mostBytes = min(o.QueuedBytes, maxQueuedBytes)
 	}
@@ -142,7 +136,6 @@ func (r *Replica) Register(t rpc.Transport) {
 	t.Handle(rpc.VerbPoints, r.handlePoints)
 	t.Handle(rpc.VerbRead, r.handleRead)
 	t.Handle(rpc.VerbReadRemains, r.handleRead)
-	t.Handle(rpc.VerbLease, r.handleRead)
 	t.Handle(rpc.VerbCount, r.handleCount)
 }
 
@@ -169,15 +162,12 @@ func (r *Replica) handleRead(in *rpc.Inbound) {
 	m.Trace = r.collect(in, "READ")
 	r.Scheduler.Count(in.Tag, 1)
 	m.Spec.Remains = in.Verb == rpc.VerbReadRemains
-	if in.Verb == rpc.VerbLease {
-		m.Holder = new(in.From)
-	}
 	r.admit(in.From, in.Deadline, &m.Fence, func(err error) {
 		if err != nil {
 			in.Reply(nil, err)
 			return
 		}
-		if m.Trace == nil && !m.Serial && m.Holder == nil && m.Snapshot == (message.SnapshotID{}) && r.answerNow(in, m) {
+		if m.Trace == nil && !m.Serial && m.Snapshot == (message.SnapshotID{}) && r.answerNow(in, m) {
 			return
 		}
 		r.enqueue(in, m)
@@ -474,11 +464,6 @@ func (r *Replica) readPage(ctx context.Context, m *message.ReadMessage, buf []by
 	}
 	if m.Serial {
 		if err := r.Acceptor.CheckSettled(&m.Spec); err != nil {
-			return nil, err
-		}
-	}
-	if m.Holder != nil {
-		if err := r.leases.grant(m); err != nil {
 			return nil, err
 		}
 	}

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"math"
 	"runtime"
 	"sync"
@@ -59,7 +58,6 @@ var (
 // Invariant: while messages are queued, the writer runs or its wake-up is on its way.
 type writer struct {
 	store           applier
-	leasing         LeaseStore                // nil: no partition is leased
 	wrote           func([]storeapi.Pair)     // hears of entries of the outbox before their write is answered
 	mostBytes       int                       // in queue
 	assistants      int                       // that may run at once
@@ -379,19 +377,7 @@ func (w *writer) write(b *batch) {
 		points = append(points, b.messages[i].points...)
 		outbox = append(outbox, b.messages[i].outbox...)
 	}
-	switch {
-	case w.leasing == nil || len(points) > 0:
-		w.apply(b.all, points, outbox, b.done)
-	case len(outbox) == 0: // a message for a leased partition has the batch refused, and then waits alone
-		w.leasing.TryApply(b.all, nil, b.done)
-	default:
-		w.leasing.TryApply(b.all, outbox, func(err error) {
-			if !errors.Is(err, storeapi.ErrLeased) {
-				w.wrote(outbox)
-			}
-			b.done(err)
-		})
-	}
+	w.apply(b.all, points, outbox, b.done)
 }
 
 // written is called by the store's one sync waiter. While the node is behind, it leaves the answers to another core.

@@ -68,7 +68,6 @@ type write struct {
 	memory  bool     // some mutation is for a memory table
 	indexed bool     // some is for a table with indexes
 	system  bool     // system entries are among it
-	patient bool     // it waits for read leases to end (leases.go)
 
 	least storeapi.WriteClass // see apply
 
@@ -95,7 +94,7 @@ func (w *write) release() {
 // mode promises. It may call done before it returns or from another goroutine; done must not block, nor call Apply, ApplySystem, Read or
 // Close: they may wait for the sync waiter, which calls it. The mutations must stay as they are until done.
 //
-// Errors: ErrClosed, ErrFailStop, ErrCorrupt, ErrDiskFull, ErrDropped, ErrTooLarge, ErrLeased. In all of them but ErrFailStop and
+// Errors: ErrClosed, ErrFailStop, ErrCorrupt, ErrDiskFull, ErrDropped, ErrTooLarge. In all of them but ErrFailStop and
 // ErrCorrupt nothing was written. Apply waits while maxInFlight writes wait for their sync, and for its turn where
 // compactions are behind (pace.go).
 func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
@@ -104,19 +103,18 @@ func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
 func (e *Engine) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
-	e.apply(storeapi.Growing, ms, nil, pairs, true, done)
+	e.apply(storeapi.Growing, ms, nil, pairs, done)
 }
 
 // apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
 // The write has at least the class least.
-func (e *Engine) apply(least storeapi.WriteClass, ms []row.Mutation, points []series.Batch, pairs []storeapi.Pair, patient bool,
-	done func(error)) {
+func (e *Engine) apply(least storeapi.WriteClass, ms []row.Mutation, points []series.Batch, pairs []storeapi.Pair, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
 	}
 	w := writes.Get().(*write)
-	w.patient, w.least = patient, least
+	w.least = least
 	err := e.prepare(w, ms, points...)
 	if err == nil && len(pairs) > 0 {
 		err = e.encodeSystem(w, pairs, storeapi.Decided) // the entries are admitted with their mutations
@@ -260,12 +258,6 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	err := cmp.Or(beforeCommit.Hit(), e.blobs.sets.lookUpChunks(w), e.Indexes.readRows(w, ms))
 	e.doubt.begin(w.slots, w.ended)
-	if leases := e.leasing.leases.Load(); leases != nil && err == nil && !(*leases).Permit(ms) {
-		w.endReads(&e.Indexes.turns)
-		e.doubt.end(w.slots)
-		e.commitLater(*leases, w, ms, done)
-		return
-	}
 	e.hot.lockShared(&w.stripes)
 	e.order.RLock()
 	if err == nil {

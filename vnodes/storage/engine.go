@@ -117,7 +117,6 @@ type Options struct {
 //  6. What the row cache gives is what a read would give, without what is not synced yet; a write is in it before the write is acknowledged, and before
 //     any read that saw it returns (rowfollow.go).
 //  7. Who changes content under a key counts that in inDoubt's words while Pebble has the batch: else a flush could hide it from readers (published.go).
-//  8. No write, ingested file or drop changes a partition while it has a read lease (leases.go).
 //
 // A write takes this way: admit (tables, limits, space) -> one Pebble batch -> its turn where compactions are behind (pace.go) -> stripes shared -> order shared -> ApplyNoSyncWait,
 // visible -> stripes free -> the sync queue, bounded by maxInFlight -> order free; and the one sync waiter, in the
@@ -131,10 +130,9 @@ type Engine struct {
 	lock  *pebble.Lock
 	cache *pebble.Cache
 
-	sweeps  atomic.Int32 // under way: only then do writers look for runs (run.go)
-	slow    slowDisk
-	leasing leasing
-	rows    *rowCache // nil: none
+	sweeps atomic.Int32 // under way: only then do writers look for runs (run.go)
+	slow   slowDisk
+	rows   *rowCache // nil: none
 
 	// The parts, each with its own state and goroutines (core.go).
 	Indexes     Indexes
@@ -184,7 +182,6 @@ func Open(o Options) (*Engine, error) {
 	e.pace.look = make(chan struct{}, 1)
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
 	core := &e.engineCore
-	e.leasing.engineCore = core
 	e.copied.core, e.copied.writing = core, make(ioLock, 1)
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser.init(core)

@@ -212,7 +212,7 @@ func (r Reserve) applyParts(least storeapi.WriteClass, parts []row.Mutation) err
 	done := make(chan error, 1)
 	for len(parts) > 0 {
 		n := row.Together(parts)
-		r.e.apply(least, parts[:n], nil, nil, true, func(err error) { done <- err })
+		r.e.apply(least, parts[:n], nil, nil, func(err error) { done <- err })
 		if err := <-done; err != nil {
 			return err
 		}
@@ -330,7 +330,6 @@ func (f *stagedFiles) ingest(mayAwaitFlush bool) error {
 	e.doubt.beginAll() // the row cache can't follow
 	defer e.doubt.endAll()
 	defer e.flushing.hurry()()
-	e.leasing.revokeTable(f.id)
 	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
 	e.hot.rewrites++
 	defer e.headers.forgetAll()

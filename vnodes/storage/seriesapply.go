@@ -35,7 +35,7 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 			}
 		}
 	}
-	e.apply(storeapi.Growing, ms, points, nil, true, done)
+	e.apply(storeapi.Growing, ms, points, nil, done)
 }
 
 // headWrites is the rows that one write has for series tables.

@@ -61,7 +61,6 @@ type table struct {
 	unflushed unflushed
 
 	replacing atomic.Pointer[[]vnodes.Range] // see beginReplacing; changed under the lock of Engine.seals
-	dropping  atomic.Bool                    // see revokeDropped
 
 	reclaimed atomic.Bool // nothing was overwritten or deleted since the last pass of reclaimBlobs began
 	separated atomic.Bool // such a pass has moved the rows of its SSTables to blob files
@@ -135,14 +134,12 @@ func (e *Engine) SetTables(tables map[row.StorageID]TableKind, highest row.Stora
 
 // ChangeTables tells the engine which storage ids exist now, and their kinds. Writes to others fail with ErrDropped;
 // data of storage ids that are absent and at or below Highest is deleted in the background; ids above Highest are not
-// known yet (ErrDropped as well). So with indexes: new ones are built in the background. It first ends the read leases
-// on the tables that it drops.
+// known yet (ErrDropped as well). So with indexes: new ones are built in the background.
 func (e *Engine) ChangeTables(change TableChange) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.leave()
-	e.leasing.revokeDropped(change.Dropped)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	old := e.tables.Load()

@@ -41,7 +41,7 @@ func (r Reserve) FitsDecided(bytes uint64) bool {
 
 // ApplyDecided is ApplyWith for Decided writes.
 func (r Reserve) ApplyDecided(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
-	r.e.apply(storeapi.Decided, ms, nil, pairs, true, done)
+	r.e.apply(storeapi.Decided, ms, nil, pairs, done)
 }
 
 // admitWrite admits mutations that have at least some class. It reads their cells only if a disk is full.

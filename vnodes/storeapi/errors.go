@@ -23,9 +23,6 @@ var ErrBadFile = errors.New("storage: invalid SSTable")
 // ErrFull says that a row, or what a partition holds beside its rows, may not grow any more.
 var ErrFull = errors.New("storage: size limit reached")
 
-// ErrLeased refuses a write that cannot wait for the read leases on its partitions. Nothing was written.
-var ErrLeased = errors.New("storage: the write has to wait for other nodes to drop their copies of a hot partition")
-
 // ErrLost refuses a read of a span that was cut out and is not regained yet.
 var ErrLost = errors.New("storage: damaged rows are being rebuilt")
 

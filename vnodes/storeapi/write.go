@@ -38,16 +38,3 @@ func HasValues(v row.View) bool {
 	}
 	return false
 }
-
-// Leases are promises to other nodes that partitions will not change (coordinator/hot/DESIGN.md, "Copies under leases").
-//
-// The engine keeps them for every write, ingested file and dropped table. A write counts itself in inDoubt, and then
-// looks for a lease. Whoever grants a lease records it, and then checks Unchanging. One of the two always sees the other.
-type Leases interface {
-	// Permit reports whether none of the mutations' partitions is leased. If so, the mutations are applied.
-	Permit(ms []row.Mutation) bool
-	// Revoke returns when the leases on the mutations' partitions have ended. No new ones are granted until release.
-	Revoke(ms []row.Mutation) (release func())
-	// RevokeTable is Revoke for all partitions of a table.
-	RevokeTable(id row.StorageID) (release func())
-}

@@ -29,7 +29,6 @@ var kinds = []kind{
 	{name: "memory", weight: 8, asked: true, make: func(s *Suite) workload { return newRegisters(s, "memory", " WITH memory = true") }},
 	{name: "counters", weight: 8, asked: true, make: func(s *Suite) workload { return newCounters(s) }},
 	{name: "crowd", weight: 16, asked: true, make: func(s *Suite) workload { return newCrowd(s) }},
-	{name: "popular", weight: 64, asked: true, make: func(s *Suite) workload { return newPopular(s) }},
 	{name: "sets", weight: 4, asked: true, make: func(s *Suite) workload { return newSets(s) }},
 	{name: "claims", weight: 4, asked: true, make: func(s *Suite) workload { return newClaims(s) }},
 	{name: "edges", weight: 3, asked: true, make: func(s *Suite) workload { return newEdges(s) }},

@@ -13,8 +13,6 @@ type registers struct {
 	keys  *owned
 	// crowded makes the keys rows of one partition.
 	crowded bool
-	// moreReads is how many steps only read, for each step that may write.
-	moreReads int
 }
 
 const registersPerKey = 60
@@ -27,13 +25,6 @@ func newRegisters(s *Suite, name, with string) *registers {
 func newCrowd(s *Suite) *registers {
 	w := newRegisters(s, "crowd", "")
 	w.crowded = true
-	return w
-}
-
-// newPopular is newCrowd with so few writes that nodes keep copies of the partition.
-func newPopular(s *Suite) *registers {
-	w := newCrowd(s)
-	w.name, w.moreReads = "popular", 11
 	return w
 }
 
@@ -60,7 +51,7 @@ func (w *registers) key(key int) string { return fmt.Sprintf("%s %d", w.name, ke
 func registerText(key, n int) string { return fmt.Sprintf("value %d of %d", n, key) }
 
 func (w *registers) step(ctx context.Context, s *Session) {
-	switch s.rand.IntN(5 * (1 + w.moreReads)) {
+	switch s.rand.IntN(5) {
 	case 0, 1:
 		v := w.keys.own(s)
 		n := v.next()

@@ -50,7 +50,6 @@ type conf struct {
 	watchedDisks bool // disks report their free space, so that they can be full
 
 	hotThreshold int // hot_partition_threshold; 0: the default
-	copyRate     int // hot_partition_copy_rate; 0: the default. With another, the run has to use copies
 }
 
 // pick draws one of some values.
@@ -160,9 +159,6 @@ func (c *conf) apply(i int, to *config.Config) {
 	}
 	if c.hotThreshold > 0 {
 		to.HotPartitionThreshold = c.hotThreshold
-	}
-	if c.copyRate > 0 {
-		to.HotPartitionCopyRate = c.copyRate
 	}
 	to.NumTokens = c.tokens[i-1]
 	c.layout.apply(i, to)

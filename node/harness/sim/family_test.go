@@ -190,7 +190,6 @@ var families = []*family{
 		return append(oneByOne(r, c, func() *fault { return anyFault(r, c) }), mildLoss(r, c))
 	}},
 	{name: "hot", row: "-", shape: hotShape, faults: hotFaults},
-	{name: "copies", row: "-", shape: copiesShape, fit: fitCopies, faults: copiesFaults},
 	{name: "join", row: "4, 22", meets: []kind{kindJoin, kindLate, kindStale, kindUnwritten}, shape: joinShape, faults: joinFaults},
 	{name: "moves", row: "4, 22", meets: []kind{kindLeave, kindDestroy, kindReplace, kindReplicate}, shape: movesShape, faults: movesFaults},
 	{name: "absent", row: "4, 22", meets: []kind{kindAbsent, kindLeave}, shape: absentShape, fit: fitAbsent, faults: absentFaults},

@@ -74,12 +74,12 @@ func (s story) mustBurst(n int, format string) []history.Result {
 	return results
 }
 
-// messages counts, by receiver, the reads, writes, increments and messages about leases that nodes get from other nodes while f runs.
+// messages counts, by receiver, the reads, writes and increments that nodes get from other nodes while f runs.
 func (w *world) messages(f func()) (byNode map[string]int, sum int) {
 	byNode = map[string]int{}
 	w.mu.Lock()
 	w.mu.follow = func(d simnet.Delivery) {
-		if !d.Response && slices.Contains([]rpc.Verb{rpc.VerbRead, rpc.VerbWrite, rpc.VerbCount, rpc.VerbLease, rpc.VerbRevoke}, d.Verb) {
+		if !d.Response && slices.Contains([]rpc.Verb{rpc.VerbRead, rpc.VerbWrite, rpc.VerbCount}, d.Verb) {
 			byNode[strings.Split(d.To, ":")[0]]++
 			sum++
 		}
@@ -251,13 +251,12 @@ func TestHotReportsRelief(t *testing.T) {
 
 // hotLoad is a closed loop of sessions on each node.
 type hotLoad struct {
-	name       string
-	statement  string // with a partition and a row
-	rows       int    // of a partition
-	hot        bool   // half of the requests go to one partition
-	most       float64
-	from       int // sessions a node, from which on most holds
-	writeOneIn int // so many requests for the hot partition, times the sessions of a node, is a write; 0: none
+	name      string
+	statement string // with a partition and a row
+	rows      int    // of a partition
+	hot       bool   // half of the requests go to one partition
+	most      float64
+	from      int // sessions a node, from which on most holds
 }
 
 const (
@@ -270,9 +269,6 @@ const (
 // node's requests are those of its clients, and the messages that its replica gets from other nodes.
 func (s story) spread(l hotLoad, sessions int) (busiest, each float64) {
 	steps := max(20, 300/sessions)
-	if l.statement == hotRead && l.hot { // it takes 50 reads to find the partition, which would be much of so short a load
-		s.readHot(60, s.machines...)
-	}
 	byNode, sum := s.messages(func() {
 		var all sync.WaitGroup
 		for _, m := range s.machines {
@@ -285,9 +281,6 @@ func (s story) spread(l hotLoad, sessions int) (busiest, each float64) {
 							p = 0
 						}
 						statement := history.Statement{CQL: fmt.Sprintf(l.statement, p, r.IntN(l.rows)), Level: consistency.Quorum}
-						if p == 0 && l.writeOneIn > 0 && r.IntN(l.writeOneIn*sessions) == 0 {
-							statement.CQL = fmt.Sprintf(hotWrite, p, 0)
-						}
 						if result := c.Run(s.t.Context(), &statement); result.Err != nil {
 							s.t.Errorf("%s: %v", statement.CQL, result.Err)
 						}
@@ -317,7 +310,7 @@ func tellTwelve(t *testing.T, relief bool, events func(story)) {
 		w.conf.rf, w.conf.sync = 3, "batch"
 		w.configure = func(_ *machine, c *config.Config) {
 			if c.NumTokens = 16; !relief {
-				c.HotPartitionThreshold, c.HotPartitionCopyRate = 0, 0
+				c.HotPartitionThreshold = 0
 			}
 		}
 		defer func() {
@@ -336,15 +329,14 @@ func tellTwelve(t *testing.T, relief bool, events func(story)) {
 func TestHotPartitionIsSpread(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	loads := []hotLoad{
-		{name: "reads, a few writes", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 1, writeOneIn: 1000},
+		{name: "reads of 100 rows", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 24},
 		{name: "writes", statement: hotWrite, rows: 100, hot: true, most: 2, from: 24},
 	}
 	reliefs, concurrency := []bool{true}, []int{1, 24}
 	if testscale.AtLeast(testscale.Campaign) {
 		reliefs, concurrency = append(reliefs, false), []int{1, 4, 8, 16, 64}
 		loads = append(loads,
-			hotLoad{name: "reads of one row", statement: hotRead, rows: 1, hot: true, most: 1.5, from: 1},
-			hotLoad{name: "reads of 100 rows", statement: hotRead, rows: 100, hot: true, most: 1.5, from: 1},
+			hotLoad{name: "reads of one row", statement: hotRead, rows: 1, hot: true, most: 1.5, from: 24},
 			hotLoad{name: "increments", statement: hotIncrement, rows: 1, hot: true, most: 2, from: 24},
 			hotLoad{name: "uniform reads", statement: hotRead, rows: 1, most: 1.5, from: 1},
 			hotLoad{name: "uniform writes", statement: hotWrite, rows: 1, most: 1.5, from: 1})
@@ -357,7 +349,6 @@ func TestHotPartitionIsSpread(t *testing.T) {
 					if !testscale.AtLeast(testscale.Campaign) && sessions < l.from || !relief && sessions != 64 {
 						continue
 					}
-					time.Sleep(2 * time.Second) // the partition turns cold
 					busiest, each := s.spread(l, sessions)
 					t.Logf("relief %-5t %-20s %2d sessions a node: the busiest node has %.2f times the mean; %.2f messages a request",
 						relief, l.name+",", sessions, busiest, each)

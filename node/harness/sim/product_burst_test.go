@@ -9,15 +9,10 @@ import (
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 )
 
-const (
-	// burstSize is well above the default hot_partition_threshold.
-	burstSize = 12
-	// warmingBursts of reads exceed the default hot_partition_copy_rate.
-	warmingBursts = 8
-)
+// burstSize is well above the default hot_partition_threshold.
+const burstSize = 12
 
-// burst makes a partition hot. One node gets so many reads that it keeps a copy, another gets many writes at once, and
-// then the first gets many reads again.
+// burst makes a partition hot. One node gets many writes at once, and then another gets many reads.
 func (r *productRun) burst(s productStep) stepOutcome {
 	t := r.chooseTable(s, "table", anyTable)
 	if t == nil {
@@ -31,11 +26,7 @@ func (r *productRun) burst(s productStep) stepOutcome {
 		return stepSkipped
 	}
 	usable := r.usable()
-	holder := usable[(slices.Index(usable, via)+1)%len(usable)]
-	for range warmingBursts {
-		atOnce(r.nodes.all[holder].client, r.burstReads(t, keys))
-		time.Sleep(time.Millisecond)
-	}
+	reader := usable[(slices.Index(usable, via)+1)%len(usable)]
 	statements, writes := make([]history.Statement, burstSize), make([]tableWrite, burstSize)
 	for i, k := range keys {
 		if t.Kind == model.Counter {
@@ -61,7 +52,7 @@ func (r *productRun) burst(s productStep) stepOutcome {
 	for i := 0; t.Kind != model.Counter && i < burstSize; i++ {
 		r.apply(writes[i], statements[i].Timestamp, 0, begun, false)
 	}
-	r.readBurst(via, holder, t, keys)
+	r.readBurst(via, reader, t, keys)
 	return stepRan
 }
 
@@ -73,14 +64,14 @@ func (r *productRun) burstReads(t *model.Table, keys []model.Key) []history.Stat
 	return statements
 }
 
-// readBurst compares the holder's reads, which share trips or use its copy, with the same reads alone through another
+// readBurst compares the reader's reads, which share trips, with the same reads alone through another
 // node. The next check compares that node's rows with the model.
-func (r *productRun) readBurst(via, holder int, t *model.Table, keys []model.Key) {
+func (r *productRun) readBurst(via, reader int, t *model.Table, keys []model.Key) {
 	statements, before := r.burstReads(t, keys), make([][]string, len(keys))
 	for i := range statements {
 		before[i] = r.insist(via, t, statements[i])
 	}
-	for i, result := range atOnce(r.nodes.all[holder].client, statements) {
+	for i, result := range atOnce(r.nodes.all[reader].client, statements) {
 		if result.Err != nil {
 			r.needFault(statements[i].CQL, result.Err)
 			continue

@@ -269,9 +269,6 @@ func (w *world) safety(clients []history.Client) {
 		}
 	}
 	start(false)
-	if w.conf.copyRate > 0 {
-		faults.Go(func() { w.requireCopies(ctx) })
-	}
 	reads, writes := w.suite.History().Acked()
 	w.suite.Run(ctx, clients[len(clients)-w.coordinators():])
 	w.worked(reads, writes)

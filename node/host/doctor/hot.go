@@ -54,14 +54,14 @@ func (d *Diagnosis) hotPartitions(c *Cluster) {
 	for _, h := range pressure.Join(MaxHot, seen...).Top {
 		r := &h.Requests
 		t, ok := c.Catalog.TableByStorage(h.Partition.Table)
-		if !ok || told[t] || r.Copied+r.Shared+r.Combined < leastRelieved {
+		if !ok || told[t] || r.Shared+r.Combined < leastRelieved {
 			continue
 		}
 		told[t] = true
 		subject := "Table " + t.Keyspace + "." + t.Name
 		d.check("hot-partition", true, Warning, subject,
-			fmt.Sprintf("has a hot partition: in the last two minutes, %d of its reads came from a cache, "+
-				"%d were merged with other reads, and %d writes were merged with other writes", r.Copied, r.Shared, r.Combined),
+			fmt.Sprintf("has a hot partition: in the last two minutes, %d of its reads were merged with other reads, "+
+				"and %d writes were merged with other writes", r.Shared, r.Combined),
 			"Run nodedb hot to see its key. If its replicas are still busier than other nodes, turn off token-aware "+
 				"routing for its statements, so that all nodes serve it.")
 		d.check("growing-partition", Grows(t, r), Warning, subject,

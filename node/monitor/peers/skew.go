@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -26,10 +25,6 @@ const (
 
 // ClockWatcher compares this node's clock with the other members' clocks, and tells the clock whether to trust itself.
 type ClockWatcher struct {
-	// CopiedReads counts the reads that this node has answered from copies of hot partitions. Set it before Check.
-	CopiedReads *atomic.Int64
-
-	pauses    pauseDetector
 	clock     *clock.HLC
 	client    *Client
 	logger    *slog.Logger
@@ -161,11 +156,7 @@ func (w *ClockWatcher) sayClock(v *clock.Verdict, asked ...any) {
 // readClocks asks some members, whatever gossip says of them, and gives what came in time.
 func (w *ClockWatcher) readClocks(ctx context.Context, members []*vnodes.Node) (others int, answers []clock.Reading) {
 	datacenters := datacentersOf(members, w.client.Self)
-	type answer struct {
-		clock.Reading
-		raw wallReading
-	}
-	read := make(chan *answer, len(members)) // as many as may be asked: nobody waits to answer
+	read := make(chan *clock.Reading, len(members)) // as many as may be asked: nobody waits to answer
 	for _, m := range members {
 		if m.ID == w.client.Self {
 			continue
@@ -179,21 +170,19 @@ func (w *ClockWatcher) readClocks(ctx context.Context, members []*vnodes.Node) (
 			}
 			reading := w.clock.Read(m.Address, r.Wall, r.Stamp, time.Since(sent)/2)
 			reading.Datacenter, reading.Unproven, reading.Distrusted = datacenters[m.DC], r.UnprovenClock, r.DistrustedClock
-			read <- &answer{reading, wallReading{m.ID, r.Wall, sent, time.Now()}}
+			read <- &reading
 		})
 	}
-	var walls []wallReading
 	for range others {
 		select {
 		case r := <-read:
 			if r != nil {
-				answers, walls = append(answers, r.Reading), append(walls, r.raw)
+				answers = append(answers, *r)
 			}
 		case <-ctx.Done():
 			return others, answers
 		}
 	}
-	w.warnOfPause(walls)
 	return others, answers
 }
 

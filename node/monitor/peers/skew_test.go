@@ -3,7 +3,6 @@ package peers
 import (
 	"log/slog"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,37 +49,6 @@ func TestSkewWarningComparesWallClocks(t *testing.T) {
 			w.judgeClock(t.Context())
 			if warned := strings.Contains(log.String(), "clock skew"); warned != (c.peer != 0) {
 				t.Errorf("with the ceiling %v and the peer %v ahead, the log has %q", c.ceiling, c.peer, &log)
-			}
-		})
-	}
-}
-
-func TestAPauseIsReportedIfCopiesAreInUse(t *testing.T) {
-	ring := vnodes.NewRing(1, []vnodes.Node{
-		{ID: vnodes.HostID{1}, Address: "one", DC: "a", Tokens: []vnodes.Token{1}},
-		{ID: vnodes.HostID{2}, Address: "two", DC: "a", Tokens: []vnodes.Token{2}},
-	})
-	for _, c := range []struct {
-		gain   time.Duration // of the other clocks
-		copied int64
-		want   bool
-	}{{time.Second, 1, true}, {time.Second, 0, false}, {30 * time.Millisecond, 1, false}, {-time.Second, 1, false}} {
-		synctest.Test(t, func(t *testing.T) {
-			own, err := clock.New(clock.Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer own.Close()
-			var log strings.Builder
-			others, w := &onePeer{ring: ring}, NewClockWatcher(slog.New(slog.NewTextHandler(&log, nil)))
-			w.CopiedReads = new(atomic.Int64)
-			w.CopiedReads.Store(c.copied)
-			w.Attach(own, &Client{Cluster: others, Transport: others})
-			w.judgeClock(t.Context())
-			others.ahead = c.gain
-			w.judgeClock(t.Context())
-			if strings.Contains(log.String(), "hot_partition_copy_rate") != c.want {
-				t.Errorf("%+v: the log has %q", c, &log)
 			}
 		})
 	}

@@ -15,7 +15,7 @@ import (
 const reliefPairs = 7
 
 // BenchmarkReliefCost compares the CPU time of three nodes for uniform loads, with and without the relief of hot partitions.
-// The settings are live, so the same processes serve both halves of a pair, in alternating order.
+// The setting is live, so the same processes serve both halves of a pair, in alternating order.
 func BenchmarkReliefCost(b *testing.B) {
 	c := e2e.NewCluster(b, 3, nil)
 	e2e.Start(b, c, c.Nodes...)
@@ -27,16 +27,14 @@ func BenchmarkReliefCost(b *testing.B) {
 		return out
 	}
 	cost := func(workload string, relief, reuse bool) float64 {
-		settings := []string{"hot_partition_threshold=0", "hot_partition_copy_rate=0"}
+		setting := "hot_partition_threshold=0"
 		if relief {
-			settings = []string{"hot_partition_threshold=4", "hot_partition_copy_rate=200"}
+			setting = "hot_partition_threshold=4"
 		}
 		args := []string{"bench", "--only", workload, "--keys", "uniform", "--rows", "50000", "--reuse-data=" + strconv.FormatBool(reuse),
 			"--seconds", "1.5", "--warmup", "0.2", "--json", "--quiet"}
 		for _, n := range c.Nodes {
-			for _, setting := range settings {
-				succeed("settings", setting, n.Address)
-			}
+			succeed("settings", setting, n.Address)
 			args = append(args, "--pid", strconv.Itoa(n.Pid()))
 		}
 		for _, n := range c.Nodes {
