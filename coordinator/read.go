@@ -156,12 +156,6 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 		return
 	}
 	mayShare := excludedReplicas(ctx) == nil
-	if mayShare {
-		if page, ok := c.Relief.ReadCopy(r, begun); ok {
-			answer(page, nil)
-			return
-		}
-	}
 	if mayShare && c.crowded.mayWait(ctx, inFlight, begun, timeout) && r.Shareable() {
 		c.Relief.ShareRead(WaitingRead{ctx, r, begun.Add(timeout), answer})
 		return

@@ -14,7 +14,7 @@ const cassandraRelease = "5.0.0"
 
 // measure registers this node's counters.
 func (n *instance) measure() {
-	s, leases := n.coordinator.Stats(), n.replica.LeaseStats()
+	s := n.coordinator.Stats()
 	rounds, entries, relief := n.txn.Stats(), n.index.Stats(), n.hot.Stats()
 	for _, c := range []struct {
 		name, help string
@@ -26,12 +26,6 @@ func (n *instance) measure() {
 		{"nodedb_coordinator_reads_total", "Single-partition reads that this node coordinated.", &s.Reads},
 		{"nodedb_coordinator_owned_total", "Writes and single-partition reads for which the coordinator was a replica. Token-aware drivers raise it.", &s.Owned},
 		{"nodedb_coordinator_shared_reads_total", "Reads of hot partitions that shared another read's trip to the replicas.", &relief.SharedReads},
-		{"nodedb_coordinator_copied_reads_total", "Reads of hot partitions that this node answered from its copy.", &relief.CopiedReads},
-		{"nodedb_coordinator_copy_fetches_total", "Attempts to get or renew a copy of a hot partition.", &relief.CopyFetches},
-		{"nodedb_read_leases_granted_total", "Read leases on hot partitions that this replica granted or renewed.", &leases.Granted},
-		{"nodedb_read_leases_revoked_total", "Read leases that this replica had to end before a write.", &leases.Revoked},
-		{"nodedb_read_leases_outwaited_total", "Revoked read leases whose holder did not answer, so that a write waited.",
-			&leases.Outwaited},
 		{"nodedb_coordinator_combined_writes_total", "Writes to hot partitions that were sent in another write's message.", &relief.CombinedWrites},
 		{"nodedb_coordinator_conditional_total", "Lightweight transactions that this node coordinated, and serial reads that had to finish a Paxos round.", &rounds.Conditional},
 		{"nodedb_coordinator_contended_total", "Paxos rounds of lightweight transactions that were lost to another coordinator.", &rounds.Contended},
@@ -50,9 +44,6 @@ func (n *instance) measure() {
 	} {
 		n.metrics.CounterFunc(c.name, c.help, func() float64 { return float64(c.value.Load()) })
 	}
-	n.metrics.GaugeFunc("nodedb_coordinator_copied_bytes", "Memory of this node's copies of hot partitions.", func() float64 {
-		return float64(n.hot.CopiedBytes())
-	})
 	measureTransactions(n.metrics, rounds, n.replica.Acceptor)
 	measureLocks(n.metrics, n.cluster.locks)
 	measureSQLShare(n.metrics, n.cluster)

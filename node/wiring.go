@@ -244,7 +244,7 @@ func (n *instance) newReplica(incarnation uint64) *replica.Replica {
 	return replica.New(replica.Options{Self: c.self, Store: n.engine, Cluster: c, Clock: n.clock, Pending: n.topology.Rebuilder.Unreadable, Lost: n.topology.Rebuilder.HasLost,
 		QueuedBytes: int(n.shares.WriteQueue), Readers: n.shares.Readers,
 		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
-		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2, Leasing: n.engine,
+		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2,
 		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: n.shares.Statements, WriteReads: n.engine.WriteReads,
 		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
@@ -254,12 +254,10 @@ func (n *instance) newReplica(incarnation uint64) *replica.Replica {
 func (n *instance) extendCoordinator() {
 	core := n.coordinator
 	n.index, n.hot = index.New(core), hot.New(core)
-	n.skew.CopiedReads = &n.hot.Stats().CopiedReads
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
 	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storeapi.Decided) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
-	n.replica.Revoke = n.hot.Revoke
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
 	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion, func() []vnodes.HostID { return n.log.State().Voters })
 }
@@ -297,7 +295,6 @@ func (n *instance) serveTransport() error {
 	n.replica.Register(n.forwarder)
 	n.batches.Register(n.transport)
 	n.txn.Register(n.transport)
-	n.transport.Handle(rpc.VerbRevoke, n.hot.HandleRevoke)
 	n.transport.Handle(rpc.VerbApplied, c.handleApplied)
 	n.transport.Handle(rpc.VerbStatus, n.peers.Handle)
 	n.transport.Handle(rpc.VerbWitness, n.witness.Handle)
@@ -325,7 +322,6 @@ func (n *instance) tune(c *config.Config) {
 		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
 	})
 	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
-	n.hot.SetCopyRate(c.HotPartitionCopyRate)
 	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})
 	setThrottles(n.jobs.Pacer, c)
 	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))

@@ -15,7 +15,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -77,8 +76,6 @@ type ReadMessage struct {
 	Room []byte
 	// Until is when the coordinator stops waiting for a read of this node's own; zero: never. It does not travel.
 	Until time.Time
-	// Holder is the node that asks for a lease with this read; nil: none does. It travels as the verb.
-	Holder *rpc.Peer
 }
 
 // ReadReply answers VerbRead: a page, or its digest.
@@ -550,29 +547,4 @@ func EncodeReadReply(r *ReadReply, use func(body []byte)) {
 	r.encodeTo(e)
 	use(e.buf.Bytes())
 	e.release()
-}
-
-// Read leases have two verbs:
-//
-//	VerbLease   a ReadMessage; answered by a ReadReply if the lease is granted
-//	VerbRevoke  [version, storage, partition key]; answered with an empty body once the holder has dropped its copies
-
-// LeaseTerm is how long a replica keeps a lease, from the moment at which it grants it.
-const LeaseTerm = 250 * time.Millisecond
-
-// EncodeRevoke writes VerbRevoke's body.
-func EncodeRevoke(table row.StorageID, key string, use func(body []byte)) {
-	encode(func(e *encoder) {
-		e.uint(messageVersion)
-		e.uint(uint64(table))
-		e.bytes([]byte(key))
-	}, use)
-}
-
-// DecodeRevoke reads VerbRevoke's body.
-func DecodeRevoke(body []byte) (table row.StorageID, key string, err error) {
-	d := newDecoder(body)
-	defer d.release()
-	table, key = row.StorageID(d.uint()), string(d.bytes())
-	return table, key, d.err
 }

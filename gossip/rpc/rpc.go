@@ -86,9 +86,8 @@ const (
 	VerbChanges
 	// VerbSpans asks a node for the bytes and requests of ordered tables, by token.
 	VerbSpans
-	// VerbLease is VerbRead that also asks the replica not to change the partition for a short time.
+	// VerbLease and VerbRevoke are reserved. A node of 0.9.0 sends them for its read leases, and gets CodeNoHandler.
 	VerbLease
-	// VerbRevoke has a node drop its copies of a partition that is about to change.
 	VerbRevoke
 	// VerbOpenWrites asks a replica which writes to transactional tables it has accepted and not committed.
 	VerbOpenWrites

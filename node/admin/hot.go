@@ -55,7 +55,6 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		}
 		key := []byte(h.Partition.Key)
 		p := api.HotPartition{Table: t.Keyspace + "." + t.Name, Partition: partitionText(t, key), Reads: h.Requests.Reads, Writes: h.Requests.Writes}
-		p.CopiedReads = h.Requests.Copied
 		p.SharedReads, p.CombinedWrites, p.Grows = h.Requests.Shared, h.Requests.Combined, doctor.Grows(t, &h.Requests)
 		place, _, _ := view.PlacementOf(t)
 		for _, m := range place.Replicas(t.Token(key), key).All() {

@@ -24,7 +24,7 @@ func HotCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
 		Name:  "hot",
 		Usage: "show the most read and written partitions in the cluster",
-		Description: `Nodes sample their requests only while this command runs. The columns "from copies", "reads shared"
+		Description: `Nodes sample their requests only while this command runs. The columns "reads shared"
 and "writes combined" show how many requests needed no message to the replicas of their own.
 Below the table is advice for partitions that keep growing, and for ordered tables with ascending keys.
 
@@ -59,12 +59,12 @@ func printHot(h *api.Hot, anew bool) {
 	out := table.NewWriter()
 	out.SetStyle(table.StyleLight)
 	out.AppendHeader(table.Row{"table", "partition", "reads/s", "writes/s", "share",
-		"from copies", "reads shared", "writes combined", "replicas"})
+		"reads shared", "writes combined", "replicas"})
 	for _, p := range h.Partitions {
 		share := 100 * float64(p.Reads+p.Writes) / float64(h.Reads+h.Writes)
 		key := text.Snip(strings.Map(printable, p.Partition), keyWidth, "…")
 		out.AppendRow(table.Row{h.FullNames.Of(p.Table), key, rate(p.Reads), rate(p.Writes), fmt.Sprintf("%.1f%%", share),
-			percentOf(p.CopiedReads, p.Reads), percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes),
+			percentOf(p.SharedReads, p.Reads), percentOf(p.CombinedWrites, p.Writes),
 			strings.Join(p.Replicas, " ")})
 	}
 	if len(h.Partitions) > 0 {

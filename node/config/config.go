@@ -142,7 +142,6 @@ type Config struct {
 	DrainTimeout        Duration `key:"drain_timeout" default:"10s" help:"how long a stopping node then waits for running requests and open transactions"`
 
 	HotPartitionThreshold int `key:"hot_partition_threshold" live:"yes" default:"4" help:"number of requests in flight for one partition on this node, above which its reads share trips to the replicas and its writes are combined; 0 disables both"`
-	HotPartitionCopyRate  int `key:"hot_partition_copy_rate" live:"yes" default:"200" help:"number of reads a second of one partition on this node, above which the node answers them from a copy that the replicas revoke before a write; 0 disables copies"`
 
 	MaxHintWindow       Duration `key:"max_hint_window" live:"yes" default:"3h" topic:"Hints, streaming and repair" help:"how long hints for an unreachable node are kept; older hints are dropped"`
 	MaxHintsSizePerHost Size     `key:"max_hints_size_per_host" live:"yes" default:"1GiB" help:"maximum size of the hints for one unreachable node; further hints are dropped"`
@@ -428,8 +427,6 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%w: replace requires join; set join to the address of a running node", ErrConfig)
 	case c.HotPartitionThreshold < 0:
 		return fmt.Errorf("%w: hot_partition_threshold: expected 0 or more, got %d", ErrConfig, c.HotPartitionThreshold)
-	case c.HotPartitionCopyRate < 0:
-		return fmt.Errorf("%w: hot_partition_copy_rate: expected 0 or more, got %d", ErrConfig, c.HotPartitionCopyRate)
 	case c.NumTokens < 0 || c.NumTokens > maxTokens:
 		return fmt.Errorf("%w: num_tokens: expected 1 to %d, or 0 to use weight, got %d", ErrConfig, maxTokens, c.NumTokens)
 	case !c.goodWeight():

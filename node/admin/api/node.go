@@ -152,7 +152,6 @@ type HotPartition struct {
 	Writes    int64    `json:"writes" doc:"a lower bound"`
 	Replicas  []string `json:"replicas"`
 
-	CopiedReads    int64 `json:"copied_reads" doc:"reads that a coordinator answered from its copy of the partition"`
 	SharedReads    int64 `json:"shared_reads" doc:"reads that shared another read's trip to the replicas"`
 	CombinedWrites int64 `json:"combined_writes" doc:"writes that were sent in another write's message"`
 	Grows          bool  `json:"grows" doc:"most writes add a row without a TTL at one end of the partition"`

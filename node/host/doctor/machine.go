@@ -48,7 +48,7 @@ type Vitals struct {
 	Shortage            Shortage
 	OldSnapshots        []string
 	BuiltViews          []row.StorageID
-	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups, or used a copy
+	Hot                 []pressure.Hot // partitions whose requests have lately travelled in groups
 	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
 	Tablespaces         []storeapi.TablespaceUsage
 	Tables              []TableVitals // only the notable ones

@@ -194,7 +194,6 @@ func (s *Shortcut) Reset() {
 //	coordinator/acceptor     TestNoStoredRoundIsFilteredOut                  a Bloom filter of Paxos state
 //	coordinator/readrepair   TestMergeAgainstTwin                            a row on which all replicas agree
 //	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
-//	node/harness/sim         TestEveryChangeRevokesCopies                    copies of hot partitions
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
 //	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
