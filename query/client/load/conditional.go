@@ -38,7 +38,7 @@ func (s *statement) outcome(j *job, r *wire.Response) error {
 		return err
 	case len(stored) > 0 && string(stored[0][0]) == "\x01":
 		return nil
-	case j.repeated && len(stored) == 1 && len(j.part()) == 1 && s.isStored(j.part()[0], res.Columns, stored[0]):
+	case j.repeated && len(stored) == 1 && len(j.part) == 1 && s.isStored(j.part[0], res.Columns, stored[0]):
 		return nil // An earlier attempt has written the row.
 	case j.repeated:
 		return wire.Errorf(wire.CodeInvalid, "the table has a row with the primary key that was generated for this row, "+

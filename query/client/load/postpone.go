@@ -49,6 +49,8 @@ func unquoted(text string) string { return strings.ReplaceAll(text, `"`, "") }
 
 // postpone keeps a refused row, and reports whether it has room for it.
 func (s *sender) postpone(w *row, why error) bool {
+	s.postponing.Lock()
+	defer s.postponing.Unlock()
 	size := int64(w.memory())
 	if !s.postpones || s.postponedBytes+size > int64(s.o.Bytes) || s.o.account.Charge(size) != nil {
 		return false
@@ -60,7 +62,7 @@ func (s *sender) postpone(w *row, why error) bool {
 // sendPostponed writes or rejects all postponed rows.
 func (s *sender) sendPostponed(ctx context.Context) {
 	for written := int64(0); s.postpones; {
-		s.await()
+		s.jobs.Wait()
 		list, bytes := s.postponed, s.postponedBytes
 		s.postponed, s.postponedBytes = nil, 0
 		s.postpones = list != nil && s.rows.Load() > written && ctx.Err() == nil

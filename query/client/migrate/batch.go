@@ -85,23 +85,30 @@ func (m *migration) batchTasks(t *source, rows []*rowWrite) (tasks []func(contex
 	return tasks
 }
 
-// writeBatch sends rows in one request. A request that the cluster refuses is halved, to find the rows at fault.
+// writeBatch writes rows, and reports those that the cluster refuses.
 func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite) error {
+	rest, err := session.Batches[*rowWrite]{
+		Write:   func(rows []*rowWrite) error { return m.writeRows(ctx, rows) },
+		Refused: refused,
+		Reject:  func(w *rowWrite, why error) { m.noteRejection(t, w, why) },
+	}.Send(batch)
+	if len(rest) == 1 {
+		return m.reject(t, rest[0], err)
+	}
+	return err
+}
+
+// writeRows sends several rows in one request.
+func (m *migration) writeRows(ctx context.Context, batch []*rowWrite) error {
 	if len(batch) == 1 {
-		return m.reject(t, batch[0], m.writeRow(ctx, batch[0]))
+		return m.writeRow(ctx, batch[0])
 	}
 	all := session.Write{Now: batch[0].change.Now, Statements: make([]session.Statement, 0, len(batch))}
 	for _, w := range batch {
 		all.Statements = append(all.Statements, w.change.Statements...)
 		all.Once = all.Once || w.once
 	}
-	if err := m.send(ctx, &all); !refused(err) {
-		return err
-	}
-	if err := m.writeBatch(ctx, t, batch[:len(batch)/2]); err != nil {
-		return err
-	}
-	return m.writeBatch(ctx, t, batch[len(batch)/2:])
+	return m.send(ctx, &all)
 }
 
 // writeRow sends one row, in several requests if it is large.
@@ -141,6 +148,12 @@ func (m *migration) reject(t *source, w *rowWrite, err error) error {
 	if !refused(err) {
 		return fmt.Errorf("%s: %w", t.RowName(w.row), err)
 	}
+	m.noteRejection(t, w, err)
+	return nil
+}
+
+// noteRejection reports a row that the cluster has refused.
+func (m *migration) noteRejection(t *source, w *rowWrite, err error) {
 	w.rejected = true
 	r := Rejection{Table: t.String(), Row: t.RowName(w.row), Reason: err.Error() + m.futureHint(err)}
 	if len(w.row.ClusteringPrefix()) < len(w.row.Clustering) {
@@ -155,5 +168,4 @@ func (m *migration) reject(t *source, w *rowWrite, err error) error {
 	if m.o.Rejected != nil {
 		m.o.Rejected(r)
 	}
-	return nil
 }
