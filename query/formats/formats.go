@@ -65,8 +65,6 @@ type Options struct {
 	LastLine   int64 // of the table, or ToTheEnd; 0: it is looked for
 	ShortRows  *bool // whether fields that a row lacks at its end are null; nil: if many rows lack some
 
-	// FitColumns, if set, returns the names to use instead of Columns, given the widest of the first rows of CSV.
-	FitColumns func(fields []string) []string
 	// RowBytes bounds one row of text. The default is MaxRowBytes.
 	RowBytes int
 
@@ -241,9 +239,6 @@ func (f *File) reopenWith(o Options) (again *File, done func(), err error) {
 	again.Names = f.Names
 	return again, in.Close, nil
 }
-
-// IsRejects reports whether the file is named as the rejects of a load are.
-func (f *File) IsRejects() bool { return strings.HasSuffix(f.input.Name, ".rejects") }
 
 // Whole says whether the sample has every row.
 func (f *File) Whole() bool { return f.whole }

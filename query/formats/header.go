@@ -15,15 +15,6 @@ const (
 // findHeader finds the row that names the columns, and then the end of its table. Every line that is left out is in a
 // note, and a line that looks like data is never left out on a guess: that is a Doubt.
 func (f *File) findHeader() error {
-	if f.o.FitColumns != nil && len(f.o.Columns) > 0 {
-		var widest []string
-		for _, row := range f.topRows() {
-			if len(row.Fields) > len(widest) {
-				widest = row.Fields
-			}
-		}
-		f.o.Columns = f.o.FitColumns(widest)
-	}
 	f.Names = f.o.Columns
 	if f.o.LastLine > 0 {
 		f.last = f.o.LastLine

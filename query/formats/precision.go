@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -66,12 +68,7 @@ func (f *File) Losses() (count int64, notes []string) {
 }
 
 // Counted writes a number with its noun: 1 row, 2 rows.
-func Counted(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
+func Counted(n int64, noun string) string { return english.Plural(int(n), noun, "") }
 
 // Rounded reports whether stored, which was read from text, lacks digits that the text has. Only timestamps, floats
 // and doubles can, alone or inside other values: all other types refuse what they cannot hold.

@@ -14,6 +14,7 @@ var rawOutput = map[string]string{
 	"node/admin/api/repair.go":      "the progress bar shows only numbers",
 	"node/bench/limits.go":          "the child is nodedb, which escapes its own output",
 	"node/security/encryption.go":   "the operator's key command inherits standard error",
+	"query/client/shell/copy.go":    "the progress line shows only numbers",
 	"query/client/load/progress.go": "the table's name is escaped for the progress bar",
 	"query/client/shell/buffer.go":  "the user's text editor inherits the terminal",
 	"query/client/shell/editor.go":  "the line editor gets only prompts and completions without control characters",

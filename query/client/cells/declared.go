@@ -16,7 +16,7 @@ type Declaration struct {
 }
 
 // ReadDeclarations fills in Column.Declared and Table.SQL for tables of one keyspace. It leaves them empty if the
-// server is not nodedb, or an older release.
+// server is not nodedb.
 func ReadDeclarations(ctx context.Context, s *session.Session, tables []*Table) error {
 	if len(tables) == 0 {
 		return nil

@@ -10,8 +10,8 @@ import (
 // system_schema and result metadata show as text. Its values are the names of the keyspace and of the table.
 const SQLTypesQuery = "SELECT column_name, sql_type FROM system_views.declared_columns WHERE keyspace_name = ? AND table_name = ?"
 
-// SQLTypes returns the SQL types of columns by name, given the outcome of SQLTypesQuery. Cassandra and older releases
-// refuse the query, and have no such types.
+// SQLTypes returns the SQL types of columns by name, given the outcome of SQLTypesQuery. Cassandra refuses the query,
+// and has no such types.
 func SQLTypes(rows [][][]byte, err error) (map[string]string, error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok && (e.Code == wire.CodeInvalid || e.Code == wire.CodeUnauthorized) {
 		return nil, nil

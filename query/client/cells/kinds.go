@@ -58,6 +58,5 @@ func AdvanceSequences(keyspace, table string) string {
 // SequencesBehind is the note for a failure of that statement.
 func SequencesBehind(keyspace, table string, err error) string {
 	return "the serial and identity columns may generate numbers that the new rows have, because their sequences were not " +
-		"advanced (" + err.Error() + "). Run " + AdvanceSequences(keyspace, table) + ", or on an older release, TRUNCATE " +
-		types.QuoteName(keyspace) + ".nodedb_sequences"
+		"advanced (" + err.Error() + "). Run " + AdvanceSequences(keyspace, table)
 }

@@ -15,7 +15,7 @@ import (
 func MarkerSelectors(ctx context.Context, s *session.Session, t *Table) ([]string, error) {
 	key := types.QuoteName(t.Columns[0].Name)
 	written, ttl := "system.row_writetime("+key+")", "system.row_ttl("+key+")"
-	switch err := s.PrepareOnAll(ctx, "SELECT "+written+" FROM "+t.String()); {
+	switch _, err := s.Prepare(ctx, "SELECT "+written+" FROM "+t.String()); {
 	case err == nil:
 		return []string{written, ttl}, nil
 	case session.Passing(err):

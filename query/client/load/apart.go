@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -68,6 +69,11 @@ func tellsOnlyRowTimes(f *formats.File, all []column) bool {
 		_, isColumn := known.Find(name)
 		return !isColumn && name != rowTimeName && name != rowEndName
 	})
+}
+
+// namesTimes reports whether some of the names are those of write times.
+func namesTimes(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "writetime(") })
 }
 
 // openIfApart gets ready for what one INSERT can't write, if there may be such rows. It gives the columns that the file may have.
@@ -194,7 +200,7 @@ func (a *apart) close() {
 }
 
 func (a *apart) settle(ctx context.Context, w *row) {
-	defer a.l.sender.failOnPanic(nil)
+	defer a.l.sender.failOnPanic()
 	err, split := context.Cause(ctx), w.size > maxWriteBytes
 	if err == nil && split && !a.times {
 		err = a.checkSplit(w)

@@ -217,19 +217,6 @@ func TestSecondTableBeyondTheSample(t *testing.T) {
 	}
 }
 
-func TestBytesInRejectsOfEarlierVersions(t *testing.T) {
-	for name, want := range map[string]string{"a.parquet.rejects": "A", "a.json": "\x000x41"} {
-		s := newServer(t, "k partition_key int", "b regular blob", "v regular text")
-		o := options(t, s, `{"k": 1, "b": "\u00000x42", "v": "\u00000x41"}`)
-		o.Name, o.Format = name, ""
-		sum := mustLoad(t, o, 1, 0)
-		wantRows(t, s, "k=1 b=0x42 v="+want)
-		if len(sum.Notes) != 1 {
-			t.Errorf("%s: notes are %q", name, sum.Notes)
-		}
-	}
-}
-
 func TestUnloadedWorkbookIsAllData(t *testing.T) {
 	s := newServer(t, "k partition_key text", "v regular int")
 	var file bytes.Buffer

@@ -23,7 +23,7 @@ func (l *loader) declaredColumns(ctx context.Context, conn Conn, all []column) (
 	res, err := conn.Query(ctx, "SELECT column_name, position, hidden, sql_schema, default_value FROM system_views.declared_columns "+
 		"WHERE keyspace_name = ? AND table_name = ?", &wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
 	if err != nil && !session.Passing(err) {
-		return "", nil // the server is not nodedb, or an older release
+		return "", nil // the server is not nodedb
 	}
 	l.defaults, l.isNodedb = map[string]string{}, true
 	order, declared := map[string]int32{}, false

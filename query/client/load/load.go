@@ -86,8 +86,6 @@ type Options struct {
 	HeaderEnd  int64
 	LastLine   int64
 	ShortRows  *bool
-	// LastColumns is the last of several lists that were joined into Columns. It is used alone if it names every field.
-	LastColumns []string
 	// Unknown names in the header are skipped; else they are an error before anything is written. NDJSON: unknown members are skipped; else
 	// the row is rejected.
 	SkipUnknown bool

@@ -84,7 +84,6 @@ func (l *loader) run(ctx context.Context) error {
 		time.AfterFunc(stopGrace, l.hosts.stop)
 	})
 	l.sender.postpones = l.refersToItself
-	l.sender.start(ctx)
 	if l.bulkRows > 0 {
 		l.bulk = l.startBulk(ctx)
 	}
@@ -100,7 +99,7 @@ func (l *loader) run(ctx context.Context) error {
 		l.apart.close()
 	}
 	l.sender.sendPostponed(ctx)
-	l.sender.drain()
+	l.sender.jobs.Wait()
 	stopping()
 	connected := l.hosts.connected()
 	l.hosts.close()
@@ -351,7 +350,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, err
 	}
-	file, err := l.openFile(ctx, all)
+	file, err := formats.Open(l.in, l.o.file(ctx, all))
 	if err != nil {
 		return nil, nil, explain(err)
 	}

@@ -1,9 +1,7 @@
 package load
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/hex"
 	"encoding/json"
 	"io"
 	"slices"
@@ -225,39 +223,8 @@ func textOf(raw json.RawMessage) string {
 	return strings.ReplaceAll(string(raw), formats.BareNaN, "NaN")
 }
 
-// markedBytes began the strings that stood for bytes in the rejects of Parquet files, in earlier versions.
-const markedBytes = `"\u00000x`
-
-// marked returns the bytes that a string stands for, if it is marked. For a column of text it could also be that very
-// text, so the file's name decides, and a note says how.
-func (s *jsonSource) marked(marker int, raw json.RawMessage) (v []byte, ok bool) {
-	if !bytes.HasPrefix(raw, []byte(markedBytes)) {
-		return nil, false
-	}
-	v, err := hex.DecodeString(string(raw[len(markedBytes) : len(raw)-1]))
-	if err != nil || !s.readings[marker].Type.IsText() {
-		return v, err == nil
-	}
-	ok = s.file.IsRejects()
-	as := "as it is"
-	if ok {
-		as = "as bytes in hexadecimal digits"
-	}
-	note := s.columns[marker].name + `: text that begins with \u00000x is read ` + as +
-		"; it stands for bytes only in a file whose name ends in .rejects, as earlier versions wrote them for Parquet"
-	s.reports = append(s.reports, func(f *formats.File) {
-		if !slices.Contains(f.Notes, note) {
-			f.Notes = append(f.Notes, note)
-		}
-	})
-	return v, ok
-}
-
 func (s *jsonSource) value(marker int, raw json.RawMessage, line int64) ([]byte, error) {
 	r := &s.readings[marker]
-	if v, ok := s.marked(marker, raw); ok {
-		return v, r.Type.Validate(v)
-	}
 	if string(raw) == formats.BareNaN && r.Type.Kind != types.Double && r.Type.Kind != types.Float {
 		return nil, nil // pandas writes NaN for any missing value
 	}

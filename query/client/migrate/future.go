@@ -55,7 +55,7 @@ func (m *migration) futureHint(refusal error) string {
 		return ""
 	}
 	if m.o.Future == KeepFuture {
-		return ". --future-timestamps keep needs a superuser, upgraded nodes and a timestamp up to 2^62; " +
+		return ". --future-timestamps keep needs a superuser and a timestamp up to 2^62; " +
 			"clamp imports the row with a lower timestamp"
 	}
 	return ". nodedb import --future-timestamps clamp imports the row with a lower timestamp; keep imports it unchanged"

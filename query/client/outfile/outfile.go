@@ -25,22 +25,6 @@ const maxLinks = 255
 // Write calls write for the content of a file. Pipes, devices and open descriptors get the content as it is written.
 // A regular file keeps its links, owner and permissions, and also its old content if write fails.
 func Write(ctx context.Context, name string, write func(io.Writer) error) error {
-	return writeFile(ctx, name, false, write)
-}
-
-// WriteUnlinked is Write, except that a hard or symbolic link to a regular file is replaced by a new file. The linked
-// file keeps its content.
-func WriteUnlinked(ctx context.Context, name string, write func(io.Writer) error) error {
-	return writeFile(ctx, name, true, write)
-}
-
-// HasHardLinks reports whether a path leads to a regular file that has other names too.
-func HasHardLinks(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.Mode().IsRegular() && hardLinks(info) > 1
-}
-
-func writeFile(ctx context.Context, name string, unlink bool, write func(io.Writer) error) error {
 	old, err := os.Stat(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -59,12 +43,14 @@ func writeFile(ctx context.Context, name string, unlink bool, write func(io.Writ
 		return fmt.Errorf("cannot write %s: %w", name, err)
 	case isDescriptor(path):
 		return stream(ctx, name, write)
-	case unlink:
-		if own, err := os.Lstat(name); err == nil && (own.Mode()&fs.ModeSymlink != 0 || hardLinks(own) > 1) {
-			return replaceLink(name, old, write)
-		}
 	}
 	return replace(path, old, write)
+}
+
+// HasHardLinks reports whether a path leads to a regular file that has other names too.
+func HasHardLinks(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular() && hardLinks(info) > 1
 }
 
 // Is reports whether a path leads to an open file, as /dev/stdout does to tty.Stdout.
@@ -145,27 +131,6 @@ func replace(path string, old fs.FileInfo, write func(io.Writer) error) error {
 		return fmt.Errorf("%w; the complete output is in %s", err, part.Name())
 	}
 	return os.Remove(part.Name())
-}
-
-// replaceLink writes a temporary file with the permissions of the linked file, if any, and renames it to the link's name.
-func replaceLink(name string, old fs.FileInfo, write func(io.Writer) error) error {
-	part, err := createPart(name, nil)
-	if err != nil {
-		return fmt.Errorf("cannot write %s: %w", name, cmp.Or(errors.Unwrap(err), err))
-	}
-	if old != nil {
-		err = part.Chmod(old.Mode())
-	}
-	if err == nil {
-		err = write(part)
-	}
-	if err = errors.Join(err, flush(part), part.Close()); err == nil {
-		err = os.Rename(part.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(part.Name()))
-	}
-	return nil
 }
 
 // createPart creates the temporary file for a path, unless the user may not write to that path.

@@ -41,6 +41,9 @@ func TestLinksAndModesStay(t *testing.T) {
 				t.Error(err)
 			}
 			expect(t, "real", "yesterday")
+			if HasHardLinks("link") != (kind == "hard") {
+				t.Errorf("HasHardLinks returns %t", HasHardLinks("link"))
+			}
 			for _, text := range []string{"longer than yesterday", "short", ""} {
 				must(t, Write(t.Context(), "link", writing(text, nil)))
 				expect(t, "real", text)
@@ -48,29 +51,6 @@ func TestLinksAndModesStay(t *testing.T) {
 			info, err := os.Stat("real")
 			must(t, err)
 			if files, _ := filepath.Glob("*"); info.Mode() != 0o660 || len(files) != 2 {
-				t.Errorf("mode %v, files %v", info.Mode(), files)
-			}
-		})
-	}
-}
-
-func TestUnlinkedWriteLeavesTheOtherName(t *testing.T) {
-	for kind, link := range map[string]func(string, string) error{"symbolic": os.Symlink, "hard": os.Link} {
-		t.Run(kind, func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			must(t, os.WriteFile("real", []byte("yesterday"), 0o600), link("real", "link"))
-			if err := WriteUnlinked(t.Context(), "link", writing("half", io.EOF)); !errors.Is(err, io.EOF) {
-				t.Error(err)
-			}
-			if expect(t, "link", "yesterday"); HasHardLinks("link") != (kind == "hard") {
-				t.Errorf("HasHardLinks returns %t", HasHardLinks("link"))
-			}
-			must(t, WriteUnlinked(t.Context(), "link", writing("today", nil)))
-			expect(t, "link", "today")
-			expect(t, "real", "yesterday")
-			info, err := os.Stat("link")
-			must(t, err)
-			if files, _ := filepath.Glob("*"); info.Mode() != 0o600 || len(files) != 2 {
 				t.Errorf("mode %v, files %v", info.Mode(), files)
 			}
 		})

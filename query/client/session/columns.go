@@ -56,7 +56,7 @@ func (p *projection) begin(page *wire.Result) (err error) {
 	return nil
 }
 
-// columnIDs returns the ids of a page's columns, or nil. Cassandra and older releases of nodedb send none.
+// columnIDs returns the ids of a page's columns, or nil. Cassandra sends none.
 func columnIDs(page *wire.Result) (ids []string) {
 	if all := page.Payload[wire.PayloadColumnIDs]; len(all) == len(page.Columns)*wire.ColumnIDBytes {
 		for id := range slices.Chunk(all, wire.ColumnIDBytes) {

@@ -17,7 +17,7 @@ func Enter(ctx context.Context, addr, database string, o wire.ClientOptions) (*w
 	}
 	res, err := client.Query(ctx, "SELECT 1 FROM system.local", &wire.Params{Consistency: 1})
 	if err == nil && string(res.Payload[wire.PayloadDatabase]) != database {
-		err = wire.Errorf(wire.CodeInvalid, "the server at %s is not nodedb 0.7 or later, or has SQL disabled", addr)
+		err = wire.Errorf(wire.CodeInvalid, "the server at %s is not nodedb, or has SQL disabled", addr)
 	}
 	if err != nil {
 		_ = client.Close() // it is of no use

@@ -100,8 +100,8 @@ func (p *Pager) read(columns []wire.Column, fetch Fetch, yield func(Page, error)
 	return nil
 }
 
-// hidesRenames reports whether two columns could have swapped names without a sign in the page, as on Cassandra and
-// older releases. The SQL engine resolves names once for all pages.
+// hidesRenames reports whether two columns could have swapped names without a sign in the page, as on Cassandra.
+// The SQL engine resolves names once for all pages.
 func hidesRenames(page *wire.Result) bool {
 	return page.Payload[wire.PayloadColumnIDs] == nil && page.Payload[wire.PayloadBindings] == nil &&
 		string(page.Payload[wire.PayloadEngine]) != "sql" &&

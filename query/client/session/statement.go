@@ -53,17 +53,6 @@ func (s *Session) prepareOn(ctx context.Context, n *node, c *wire.Client, cql st
 	return p, nil
 }
 
-// PrepareOnAll fails if a reachable node refuses a statement, as an older release may during an upgrade. It relies on
-// requests going to the nodes in turn, so no other request may run meanwhile.
-func (s *Session) PrepareOnAll(ctx context.Context, cql string) error {
-	for range s.nodes {
-		if _, err := s.Prepare(ctx, cql); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Page reads one page. p has what the statement's values don't say; without a consistency level, the session's is used.
 func (s *Session) Page(ctx context.Context, st *Statement, p wire.Params) (*wire.Result, error) {
 	return s.do(ctx, false, func(n *node, c *wire.Client) (*wire.Result, error) { return s.pageOn(ctx, n, c, st, p) })

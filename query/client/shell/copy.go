@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cheggaaa/pb/v3"
+
 	"github.com/nodedb/nodedb/query/client/load"
 	"github.com/nodedb/nodedb/query/client/outfile"
 	files "github.com/nodedb/nodedb/query/formats"
@@ -325,8 +327,8 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 	w := files.NewCSVWriter(out, cmp.Or(c.options.delimiter, ','))
 	var fields [][]byte
 	buf := make([]byte, 0, rowBytes)
-	progress := s.progress("exported")
-	defer progress.end()
+	progress := s.exportProgress()
+	defer progress.Finish()
 	fetch := func(state []byte) (*wire.Result, error) {
 		p.PageState = state
 		return s.request(ctx, statement, p)
@@ -358,7 +360,7 @@ func (s *shell) export(ctx context.Context, c *copyPlan, out io.Writer) (rows in
 			}
 			rows++
 		}
-		progress.show(rows)
+		progress.SetCurrent(rows)
 		if rows == c.options.maxRows {
 			break
 		}
@@ -426,40 +428,13 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 	return err
 }
 
-// progress is a line that counts on a terminal, and nothing elsewhere.
-type progress struct {
-	w     io.Writer
-	what  string
-	begun time.Time
-	last  time.Time
-	shown bool
-}
-
-// progressEvery bounds how often the line is written.
-const progressEvery = 200 * time.Millisecond
-
-func (s *shell) progress(what string) *progress {
-	p := &progress{what: what, begun: time.Now()}
-	if s.o.StderrTerminal {
-		p.w = s.o.Stderr
+// exportProgress returns a line that counts rows on a terminal, and shows nothing elsewhere.
+func (s *shell) exportProgress() *pb.ProgressBar {
+	bar := pb.New(0).SetTemplateString(`{{counters . }} rows exported, {{speed . "%s rows/s" "? rows/s"}}`)
+	if terminal := tty.Raw(s.o.Stderr); terminal != nil {
+		bar.SetWriter(terminal).Set(pb.CleanOnFinish, true).Start()
 	}
-	return p
-}
-
-func (p *progress) show(rows int64) {
-	now := time.Now()
-	if p.w == nil || now.Sub(p.last) < progressEvery {
-		return
-	}
-	p.last, p.shown = now, true
-	tty.Control(p.w, tty.EraseLine)
-	_, _ = fmt.Fprintf(p.w, "%d rows %s, %.0f rows/s ", rows, p.what, float64(rows)/max(now.Sub(p.begun).Seconds(), 1e-3))
-}
-
-func (p *progress) end() {
-	if p.shown {
-		tty.Control(p.w, tty.EraseLine)
-	}
+	return bar
 }
 
 // quote puts a name in double quotes where CQL needs them.

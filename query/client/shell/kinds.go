@@ -25,7 +25,7 @@ func (s *shell) tableKinds(ctx context.Context, keyspace string) (map[item]table
 	}
 	_, rows, err := s.rows(ctx, query)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.CodeInvalid {
-		return nil, nil // Cassandra, or an older nodedb
+		return nil, nil // Cassandra
 	}
 	kinds := map[item]tableKind{}
 	for _, r := range rows {

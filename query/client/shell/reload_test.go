@@ -49,9 +49,12 @@ func (r reloader) load(table string, file []byte, format formats.Format, o load.
 
 // rows returns a table's rows in JSON, sorted.
 func (r reloader) rows(table string, times bool) []string {
-	file := r.unload(table, unload.Options{Format: formats.NDJSON, Times: times, NoRowTimes: true})
-	return slices.Sorted(strings.Lines(string(file)))
+	file := r.unload(table, unload.Options{Format: formats.NDJSON, Times: times})
+	return slices.Sorted(strings.Lines(rowTimes.ReplaceAllString(string(file), "}")))
 }
+
+// rowTimes matches the write time and expiry of the row itself, which a load may change.
+var rowTimes = regexp.MustCompile(`,"writetime\(\)":\w+,"expires\(\)":\w+}`)
 
 // reloadedTable is a kind of table. Its statements have %[1]s for its name.
 type reloadedTable struct{ name, definition, writes string }
@@ -173,44 +176,20 @@ func TestLoadSetsCounters(t *testing.T) {
 	}
 }
 
-// The lists are those of scripts for 0.7.0, whose exports lacked the last two columns and whose last --columns won.
-func TestColumnsFitTheFile(t *testing.T) {
+func TestColumnsNameTheTimesOfAnExport(t *testing.T) {
 	r := startReloader(t)
 	r.Exec("CREATE TABLE ks.t (k int PRIMARY KEY, v text); CREATE TABLE ks.r (k int PRIMARY KEY, v text); " +
 		"INSERT INTO ks.t (k, v) VALUES (1, 'a') USING TIMESTAMP 77")
-	export := func(format formats.Format) []byte {
-		return r.unload("ks.t", unload.Options{Format: format, Times: true})
-	}
-	const timed = "k,v,writetime(v),expires(v)"
-	old := r.unload("ks.t", unload.Options{Format: formats.CSV, Times: true, NoRowTimes: true})
-	if string(old) != timed+"\r\n1,a,77,\r\n" {
-		t.Errorf("without the row's own times, the file is %q", old)
-	}
-	for _, c := range []struct {
-		format                formats.Format
-		file                  []byte
-		header, columns, last string
-	}{
-		{formats.CSV, export(formats.CSV), "1", timed, ""},
-		{formats.CSV, export(formats.CSV), "1", "k,v,-,-", ""},
-		{formats.CSV, []byte("1,a,77,,77,0\n"), "none", timed, ""},
-		{formats.NDJSON, export(formats.NDJSON), "none", timed, ""},
-		{formats.Parquet, export(formats.Parquet), "none", timed, ""},
-		{formats.CSV, []byte("1,a\n"), "none", "v,k", "k,v"},
-		{formats.CSV, []byte("1,a\n"), "none", "x,y,k,v", "k,v"},
-		{formats.CSV, []byte("1,a\n"), "none", "k,v", "v"},
-	} {
+	columns := strings.Split("k,v,writetime(v),expires(v),writetime(),expires()", ",")
+	for format, header := range map[formats.Format]string{formats.CSV: "1", formats.NDJSON: "none", formats.Parquet: "none"} {
 		r.Exec("TRUNCATE ks.r")
-		o := load.Options{Columns: strings.Split(c.columns, ",")}
-		if c.last != "" {
-			o.LastColumns = strings.Split(c.last, ",")
-		}
-		if err := o.Set("header", c.header); err != nil {
+		o := load.Options{Columns: columns}
+		if err := o.Set("header", header); err != nil {
 			t.Fatal(err)
 		}
-		r.load("ks.r", c.file, c.format, o)
-		if got, want := r.rows("ks.r", c.columns == timed), r.rows("ks.t", c.columns == timed); !slices.Equal(got, want) {
-			t.Errorf("%s with %s, last %s: got %q, want %q", c.format, c.columns, c.last, got, want)
+		r.load("ks.r", r.unload("ks.t", unload.Options{Format: format, Times: true}), format, o)
+		if got, want := r.rows("ks.r", true), r.rows("ks.t", true); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", format, got, want)
 		}
 	}
 }

@@ -21,9 +21,7 @@ type sqlSession struct {
 	conn        session // nil: it is not open
 	keyspace    string
 	transaction transactionState
-	reports     bool   // the server supports the option; an older one runs each statement by itself
-	hasState    bool   // it has prepared statements or cursors, or settings that an older server does not report
-	movable     bool   // the server reports holds and settings
+	hasState    bool   // it has prepared statements or cursors
 	holds       bool   // see wire.PayloadHolds
 	settings    string // see wire.PayloadSettings; they outlast the connection
 }
@@ -131,8 +129,6 @@ func (q *sqlSession) connect(ctx context.Context) error {
 	defer cancel()
 	res, err := conn.Query(ctx, "SET language = 'sql'", s.params())
 	if err == nil {
-		_, q.reports = res.Payload[wire.PayloadTransaction]
-		_, q.movable = res.Payload[wire.PayloadSettings]
 		q.keyspace = string(res.Payload[wire.PayloadKeyspace])
 		err = q.restoreSettings(ctx, conn, s.params())
 	}
@@ -142,8 +138,7 @@ func (q *sqlSession) connect(ctx context.Context) error {
 	}
 	_ = conn.Close() // it is of no use
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.CodeSyntax {
-		return fmt.Errorf("the server at %s does not support the language sql, or BEGIN: it is Cassandra or an older nodedb. "+
-			"Use the language auto; on nodedb, a SELECT in parentheses runs as SQL", conn.Addr())
+		return fmt.Errorf("the server at %s does not support the language sql, or BEGIN: use the language auto", conn.Addr())
 	}
 	return err
 }
@@ -155,7 +150,7 @@ func (q *sqlSession) follow(ctx context.Context, text string, p *wire.Params, re
 	case err == nil:
 		q.takeReport(res, p)
 		return nil
-	case refused && (!q.reports || refusal.ConfirmSQL): // the latter leaves a transaction open
+	case refused && refusal.ConfirmSQL: // it leaves a transaction open
 		return err
 	case refused:
 		ctx, cancel := context.WithTimeout(ctx, q.shell.o.RequestTimeout)
@@ -190,12 +185,6 @@ func (q *sqlSession) follow(ctx context.Context, text string, p *wire.Params, re
 // takeReport follows what the server says of the session, after a request with some parameters.
 func (q *sqlSession) takeReport(res *wire.Result, sent *wire.Params) {
 	s := q.shell
-	if res.Kind == wire.KindSetKeyspace {
-		q.keyspace = res.Keyspace
-	}
-	if !q.reports {
-		return
-	}
 	state := reportedTransactions[string(res.Payload[wire.PayloadTransaction])]
 	if state == noTransaction && q.transaction != noTransaction {
 		s.words.names = nil // its schema changes have taken effect, or are gone
@@ -209,7 +198,7 @@ func (q *sqlSession) takeReport(res *wire.Result, sent *wire.Params) {
 		s.level, s.levelGiven = level, true
 	}
 	tag := string(res.Payload[wire.PayloadTag])
-	q.hasState = q.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR" || tag == "SET" && !q.movable
+	q.hasState = q.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR"
 	if changed, ok := res.Payload[wire.PayloadSettings]; ok {
 		q.settings, q.holds = string(changed), len(res.Payload[wire.PayloadHolds]) > 0
 	}
@@ -242,10 +231,8 @@ func (q *sqlSession) drop() {
 		s.complain("the script ends here, because its SQL session has ended with advisory locks or temporary tables")
 	case was.holds:
 		s.note("The SQL session has ended: its advisory locks, temporary tables, prepared statements and cursors are gone.")
-	case was.hasState && was.movable:
-		s.note("The SQL session has ended: its prepared statements and cursors are gone.")
 	case was.hasState:
-		s.note("The SQL session has ended: its settings, prepared statements and cursors are gone.")
+		s.note("The SQL session has ended: its prepared statements and cursors are gone.")
 	}
 }
 

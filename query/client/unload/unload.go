@@ -59,8 +59,6 @@ type Options struct {
 	Format   formats.Format
 	Parallel int
 	Progress func(rows int64)
-
-	NoRowTimes bool // Times leaves out the write time and expiry of the row itself
 }
 
 // Summary of an unload.
@@ -208,7 +206,7 @@ func (u *unload) table(ctx context.Context) error {
 	if u.o.Times && t.Counter {
 		return fmt.Errorf("%w: counters have no write times or TTLs", ErrOptions)
 	}
-	if u.o.Times && !u.o.NoRowTimes {
+	if u.o.Times {
 		if names, err = u.selectRowTimes(ctx, t, names); err != nil {
 			return err
 		}
