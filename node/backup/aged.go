@@ -34,13 +34,9 @@ func (r *restoring) timeOf(from *schema.Table) time.Time {
 	return time.UnixMicro(r.originOf(from).time())
 }
 
-// liveState returns what a node knows beside its catalog. A node of an earlier release reports nothing.
+// liveState returns what a node knows beside its catalog.
 func (r *restoring) liveState(ctx context.Context) (api.StoredCatalog, error) {
-	stored, err := remote.Get[api.StoredCatalog](ctx, r.node, "/v1/restore/catalog?grants=true")
-	if lacksRoute(err) {
-		return api.StoredCatalog{}, nil
-	}
-	return stored, err
+	return remote.Get[api.StoredCatalog](ctx, r.node, "/v1/restore/catalog?grants=true")
 }
 
 // warnOfPurges precedes a merge into tables that may have purged tombstones which are newer than the backup.

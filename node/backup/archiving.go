@@ -343,10 +343,8 @@ func (t *taking) beginLogs(ctx context.Context) *archiving {
 	}
 	t.notes = append(t.notes, a.notes...)
 	begun, err := a.fetchAfterArchive(ctx)
-	if err != nil && !errors.Is(err, errNoLogs) {
-		t.notes = append(t.notes, fmt.Sprintf(noTimesNote, err))
-	}
 	if err != nil {
+		t.notes = append(t.notes, fmt.Sprintf(noTimesNote, err))
 		return nil
 	}
 	for _, err := range begun.stuck {

@@ -102,8 +102,6 @@ func (r *restoring) checkBuckets(ctx context.Context) error {
 		to := r.targets[from]
 		c, err := r.checkBucket(ctx, to)
 		switch {
-		case lacksRoute(err):
-			r.notes = append(r.notes, fmt.Sprintf("The node runs an older release, so the objects in %s were not checked.", to))
 		case err != nil:
 			failures = append(failures, fmt.Errorf("the objects in %s could not be checked: %w", to, err))
 		case c.Damaged > 0:

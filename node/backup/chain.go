@@ -62,8 +62,6 @@ func batchesOf(n remote.Node, log *schema.ChangeLog, snapshot string) batchSourc
 	}
 }
 
-var errNoLogs = errors.New("the node runs a release without change logs")
-
 // fetchLogs returns the logs of some tables, once they have all changes up to now.
 func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, error) {
 	return askLogs(ctx, n, url.Values{"table": names})
@@ -71,9 +69,6 @@ func fetchLogs(ctx context.Context, n remote.Node, names []string) (*liveLogs, e
 
 func askLogs(ctx context.Context, n remote.Node, query url.Values) (*liveLogs, error) {
 	answer, err := remote.Get[api.LogHeads](ctx, n, "/v1/logs?"+query.Encode())
-	if lacksRoute(err) {
-		return nil, errNoLogs
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -37,11 +37,7 @@ func (t *taking) cutStep(ctx context.Context, host string, query url.Values) (cu
 
 // beginCut precedes the nodes' snapshots.
 func (t *taking) beginCut(ctx context.Context, host string) (api.Cut, error) {
-	cut, err := t.cutStep(ctx, host, url.Values{"step": {"begin"}, "table": t.tables})
-	if lacksRoute(err) {
-		return api.Cut{}, nil // a release without snapshots of transactions
-	}
-	return cut, err
+	return t.cutStep(ctx, host, url.Values{"step": {"begin"}, "table": t.tables})
 }
 
 // wholeFromAll is fromAll within a cut. The last attempt goes on with a note if the cut fails.

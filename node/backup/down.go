@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // checkDown refuses a restore that cannot do without the nodes that are down, as far as that shows before the tables
@@ -25,8 +24,6 @@ func (r *restoring) checkDown(ring *api.Status) error {
 	switch {
 	case len(down) == 0:
 		return nil
-	case !feature.MajorityRestore.In(byte(ring.ClusterVersion)):
-		return fmt.Errorf("a restore must write to all replicas until the upgrade is finished, but %s is down", down[0])
 	case up <= len(down):
 		return fmt.Errorf("a restore must write to a majority of the replicas, but too many nodes are down: start %s", names)
 	}

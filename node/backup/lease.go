@@ -25,8 +25,8 @@ const (
 var errSnapshotGone = errors.New("the node no longer has the snapshot, which expires if the command is paused or " +
 	"cannot reach the node for five minutes")
 
-// keepSnapshots renews the leases of the backup's snapshots until stop is called. It ignores errors: older releases
-// have no leases, and the copying notices a snapshot that is gone.
+// keepSnapshots renews the leases of the backup's snapshots until stop is called. It ignores errors: the copying
+// notices a snapshot that is gone.
 func (t *taking) keepSnapshots(ctx context.Context, hosts []string) (stop func()) {
 	paths := []string{t.path()}
 	if t.buckets {

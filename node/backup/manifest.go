@@ -195,21 +195,6 @@ func loadAll(ctx context.Context, s destination.Store) (all []*manifest, err err
 	return all, err
 }
 
-// lastID stands for the ID of the backup that was written last, even if another backup has newer rows.
-const lastID = "last"
-
-// resolveID returns the ID that lastID stands for, and any other ID as it is.
-func resolveID(ctx context.Context, s destination.Store, id string) (string, error) {
-	if id != lastID {
-		return id, nil
-	}
-	list, err := idsIncluding(ctx, s, "")
-	if err != nil {
-		return "", err
-	}
-	return list[len(list)-1], nil
-}
-
 // idsIncluding is ids, but fails if there is no backup, or none with an ID that is not "".
 func idsIncluding(ctx context.Context, s destination.Store, id string) ([]string, error) {
 	list, err := ids(ctx, s)

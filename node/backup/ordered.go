@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
@@ -25,12 +24,12 @@ const snapshotAttempts = 4
 
 var errRingChanged = errors.New("the ring or the set of tables changed while the nodes took their snapshots; try again")
 
-// isRingChange reports whether the backup or a node has noticed a change of the ring. Older nodes send only a text.
+// isRingChange reports whether the backup or a node has noticed a change of the ring.
 func isRingChange(err error) bool {
 	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Reason == dberr.RingChangedName {
 		return true
 	}
-	return errors.Is(err, errRingChanged) || strings.Contains(err.Error(), "the ring changed while")
+	return errors.Is(err, errRingChanged)
 }
 
 // run takes the backup. It begins again if the ring changes while the nodes take their snapshots, or if

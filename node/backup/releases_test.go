@@ -8,7 +8,7 @@ import (
 
 func TestSnapshotHasAVersionThatTheLastReleaseReads(t *testing.T) {
 	t.Parallel()
-	const lastRelease = 17
+	const lastRelease = 19
 	c, place := startCluster(t), t.TempDir()
 	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY)")
 	m, err := load(t.Context(), destination.Folder(place), c.mustCommand("backup", place).ID)

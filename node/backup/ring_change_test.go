@@ -11,9 +11,8 @@ import (
 
 func TestANodeReportsAChangeOfTheRing(t *testing.T) {
 	for problem, want := range map[string]bool{
-		`{"detail": "in other words", "reason": "ring-changed"}`:                 true,
-		`{"detail": "the ring changed while the snapshot was taken; try again"}`: true, // an older node
-		`{"detail": "too many requests"}`:                                        false,
+		`{"detail": "in other words", "reason": "ring-changed"}`: true,
+		`{"detail": "too many requests"}`:                        false,
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, problem, http.StatusServiceUnavailable)

@@ -3,9 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -164,9 +161,6 @@ func (c *rowCounter) count(ctx context.Context, n remote.Node, from *schema.Tabl
 		}
 		var answer api.HiddenRows
 		err := to.post(ctx, n, "/hidden", slices.Concat(to.layout, page), &answer)
-		if lacksRoute(err) {
-			return fmt.Errorf("%s runs an older release", n.Host)
-		}
 		counts.Hidden += answer.Hidden
 		return err
 	}
@@ -180,10 +174,4 @@ func (c *rowCounter) count(ctx context.Context, n remote.Node, from *schema.Tabl
 		counts.Written += rows
 	}
 	return counts, nil
-}
-
-// lacksRoute reports whether a node answered as a release from before a route does.
-func lacksRoute(err error) bool {
-	refusal, ok := errors.AsType[*remote.Refusal](err)
-	return ok && (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusMethodNotAllowed)
 }

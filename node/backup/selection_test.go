@@ -169,7 +169,7 @@ func TestBackupOfAnOldSnapshotDoesNotReplaceNewerRows(t *testing.T) {
 	c.wantBackups(place, newer, old)
 	c.checkNoted(c.mustCommand("restore", "--as", "copy", place), "pass --id "+old, true)
 	c.wantRows("copy.t", 1)
-	c.mustCommand("restore", "--as", "before", "--id", "last", place)
+	c.mustCommand("restore", "--as", "before", "--id", old, place)
 	c.wantRows("before.t", 0)
 }
 

@@ -36,7 +36,7 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		to := r.targets[from]
 		if hasRollups(from) && to.takesCutoff(from, r.asked.live) {
 			err := r.setState(ctx, to, api.TableState{OldestWindow: from.State().OldestWindow})
-			if err != nil && !lacksRoute(err) { // then the comparison names the cut-off
+			if err != nil {
 				return fmt.Errorf("setting the retention cut-off of %s: %w", to, err)
 			}
 		}
@@ -48,12 +48,8 @@ func (r *restoring) restoreState(ctx context.Context) error {
 		if floors == nil && !slices.ContainsFunc(numbered.Columns, func(c *schema.Column) bool { return isNumbered(numbered, c) }) {
 			continue
 		}
-		switch err := r.setState(ctx, to, api.TableState{AdvanceSequences: true, Sequences: sequencesOf(from), Floors: floors}); {
-		case err == nil, lacksRoute(err) && to.incomplete: // a new table's sequences begin above its rows
-		case lacksRoute(err):
-			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: "+
-				"upgrade the nodes, and repeat the restore", to))
-		default:
+		err := r.setState(ctx, to, api.TableState{AdvanceSequences: true, Sequences: sequencesOf(from), Floors: floors})
+		if err != nil {
 			r.missing = append(r.missing, fmt.Sprintf("the advance of the sequences of %s past the restored rows: %v", to, err))
 		}
 	}

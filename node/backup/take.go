@@ -213,9 +213,6 @@ func (t *taking) excludeDatacenters(ring *api.Status) error {
 // beginSnapshots names the companions of the named tables too, and takes the first round of snapshots (buckets.go).
 func (t *taking) beginSnapshots(ctx context.Context, hosts []string) ([]snapshot.Snapshot, error) {
 	stored, err := remote.Get[api.StoredCatalog](ctx, t.node, "/v1/restore/catalog")
-	if lacksRoute(err) {
-		return nil, nil // a release without companions
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +262,7 @@ func (t *taking) takeSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 	return n.Call(ctx, http.MethodPost, t.path()+"/take?"+t.snapshotQuery().Encode(), nil, s)
 }
 
-// snapshotQuery has the parameters of the backup's snapshots. Older releases ignore the lease.
+// snapshotQuery has the parameters of the backup's snapshots.
 func (t *taking) snapshotQuery() url.Values {
 	return url.Values{"ttl": {longest.String()}, "lease": {lease.String()}, "table": t.tables, "allow_lost": {"true"}}
 }
@@ -284,7 +281,7 @@ func (t *taking) findSnapshot(ctx context.Context, n remote.Node, s *snapshot.Sn
 }
 
 // clearSnapshots also tells the nodes, for their metrics, whether all tables were backed up, and which of their files
-// are damaged. Older releases ignore that.
+// are damaged.
 func (t *taking) clearSnapshots(ctx context.Context, hosts []string, backedUp bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -141,16 +141,6 @@ func (t *Table) LogsWritesOnly() bool {
 	return t.Log != nil && !t.Log.WholeRows() && isMapText(t.Options.Option(OptionCDC))
 }
 
-// HasMissingValues reports whether any table has one.
-func (c *Catalog) HasMissingValues() bool {
-	for _, k := range c.Keyspaces {
-		if k.Tables.version() >= missingValuesLayout {
-			return true
-		}
-	}
-	return false
-}
-
 func withMissing(columns []*Column) (list []*Column) {
 	for _, c := range columns {
 		if c.Missing != nil {

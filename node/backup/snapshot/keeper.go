@@ -116,7 +116,6 @@ func (k *Keeper) flushPinned(ctx context.Context) (storage.Flushed, error) {
 	defer cancel()
 	flushed, err := k.Store.FlushForCheckpoint(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		// The backup command of older releases matches this text.
 		refusal := wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
 		return flushed, dberr.With(dberr.RingChanged, refusal)
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -51,20 +50,16 @@ type (
 )
 
 // sameContentAs has the cluster versions that add nothing to the schema, the ring or the rows of a snapshot, each with
-// the last version that did. Version 18 adds only missing values, so it counts if the schema has none.
-var sameContentAs = map[byte]byte{18: 17, 19: 17, 20: 17}
+// the last version that did.
+var sameContentAs = map[byte]byte{20: 19}
 
 // encodeState records the version that a reader of the snapshot needs, in place of the cluster's. Commands refuse a
 // state of a later version than their own. It leaves out the cluster's secret.
 func encodeState(st *metalog.State) []byte {
 	recorded := *st
-	recorded.Catalog = ForCommands(st.Catalog)
 	recorded.Secret = metalog.Secret{}
 	if earlier, ok := sameContentAs[st.Version]; ok {
 		recorded.Version = earlier
-		if st.Catalog.HasMissingValues() {
-			recorded.Version = feature.MissingValues.Since()
-		}
 	}
 	return recorded.Append(nil)
 }
