@@ -16,15 +16,23 @@ func (k Key) Guardrail() bool {
 	return is
 }
 
-// fieldsByName has the settings under their names and aliases.
+// fieldsByName has the settings under their names.
 var fieldsByName = func() map[string]reflect.StructField {
 	byName := map[string]reflect.StructField{}
 	for _, f := range fields {
-		byName[f.Tag.Get("key")], byName[f.Tag.Get("alias")] = f, f
+		byName[f.Tag.Get("key")] = f
 	}
-	delete(byName, "")
 	return byName
 }()
+
+// Lookup finds a setting by its name.
+func Lookup(name string) (Key, bool) {
+	f, ok := fieldsByName[name]
+	if !ok {
+		return Key{}, false
+	}
+	return keyOf(f), true
+}
 
 // field is the zero one of a name that no setting has.
 func (k Key) field() reflect.StructField { return fieldsByName[k.Name] }

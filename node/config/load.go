@@ -50,16 +50,13 @@ func Load(file string, environ []string, flags map[string]string) (*Config, erro
 }
 
 func (c *Config) readFlags(flags map[string]string) error {
-	from := newSource(c)
 	for _, k := range Keys() {
-		for _, name := range k.Names() {
-			text, ok := flags[name]
-			if !ok {
-				continue
-			}
-			if err := from.set(name, text); err != nil {
-				return fmt.Errorf("%w: flag --%s: %w", ErrConfig, Key{Name: name}.Flag(), err)
-			}
+		text, ok := flags[k.Name]
+		if !ok {
+			continue
+		}
+		if err := c.Set(k.Name, text); err != nil {
+			return fmt.Errorf("%w: flag --%s: %w", ErrConfig, k.Flag(), err)
 		}
 	}
 	return nil
@@ -68,18 +65,15 @@ func (c *Config) readFlags(flags map[string]string) error {
 func (c *Config) readEnvironment(environ []string) error {
 	byName := map[string]string{}
 	for _, k := range Keys() {
-		for _, name := range k.Names() {
-			byName[Key{Name: name}.Variable()] = name
-		}
+		byName[k.Variable()] = k.Name
 	}
-	from := newSource(c)
 	for _, e := range environ {
 		name, value, _ := strings.Cut(e, "=")
 		key, ok := byName[name]
 		if !ok {
 			continue
 		}
-		if err := from.set(key, value); err != nil {
+		if err := c.Set(key, value); err != nil {
 			return fmt.Errorf("%w: variable %s: %w", ErrConfig, name, err)
 		}
 	}
@@ -110,7 +104,6 @@ func (c *Config) readYAML(path string, raw []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrConfig, path, err)
 	}
-	from := newSource(c)
 	for _, doc := range file.Docs {
 		if doc.Body == nil {
 			continue
@@ -120,7 +113,7 @@ func (c *Config) readYAML(path string, raw []byte) error {
 			return refuse(path, doc.Body.GetToken(), "expected lines of the form key: value")
 		}
 		for _, e := range entries {
-			if err := from.readEntry(path, e); err != nil {
+			if err := c.readEntry(path, e); err != nil {
 				return err
 			}
 		}
@@ -138,13 +131,13 @@ func mappingOf(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	return nil, false
 }
 
-func (s source) readEntry(path string, e *ast.MappingValueNode) error {
+func (c *Config) readEntry(path string, e *ast.MappingValueNode) error {
 	key := e.Key.GetToken()
 	text, ok := scalarOf(e.Value)
 	if !ok {
 		return refuse(path, key, fmt.Sprintf("%s: expected a value or a list of values; check that the file is complete", key.Value))
 	}
-	if err := s.set(key.Value, text); err != nil {
+	if err := c.Set(key.Value, text); err != nil {
 		return refuse(path, key, err.Error())
 	}
 	return nil

@@ -7,11 +7,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/spelling"
 )
 
-// securitySettings are those whose loss would leave a node less protected than its operator believes.
+// securitySettings are those whose loss would leave a node or its data less protected than its operator believes.
 var securitySettings = []string{
 	"secure", "authenticator", "authorizer", "client_encryption", "internode_encryption", "require_client_auth",
 	"certificate_roles", "tls_cert", "tls_key", "tls_ca", "encryption_key_file", "encryption_key_command", "audit_log",
-	"tls_node_names",
+	"tls_node_names", "http_allowed_hosts", "backup_destination",
 }
 
 // applySecure sets what `secure: true` stands for.
@@ -50,9 +50,15 @@ func checkMistypedSecurity(environ []string) error {
 }
 
 // resembles reports whether a name is a setting with a typing mistake, with another ending, cut short, or extended.
+// Any name that begins with http_ or backup_ resembles the setting with the same prefix.
 func resembles(name, setting string) bool {
 	if strings.Contains(name, "_port") || strings.Contains(name, "service_") { // from Kubernetes or Docker links
 		return false
+	}
+	for _, group := range []string{"http_", "backup_"} {
+		if strings.HasPrefix(name, group) && strings.HasPrefix(setting, group) {
+			return true
+		}
 	}
 	distance := spelling.Distance(name, setting, 6)
 	return distance <= 2 || distance <= 5 && strings.HasPrefix(name, setting[:5]) ||

@@ -50,3 +50,14 @@ func TestAMistypedSecurityVariableIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownVariablesCannotTurnOffBackupsOrTheCheckOfHosts(t *testing.T) {
+	for variable, refused := range map[string]bool{
+		"NODEDB_HTTP_NAMES": true, "NODEDB_HTTP_ALLOWED_HOST": true, "NODEDB_BACKUP_PLACE": true,
+		"NODEDB_BACKUP_KEY_FILE": false, "NODEDB_BACKUP_SERVICE_HOST": false, "NODEDB_HTTP_PORT_8181_TCP": false,
+	} {
+		if _, err := Load("", []string{variable + "=a"}, nil); (err != nil) != refused {
+			t.Errorf("%s: got %v", variable, err)
+		}
+	}
+}

@@ -122,12 +122,14 @@ Each setting has three forms. A flag overrides a variable, and a variable overri
 | Environment variable | ´NODEDB_CLUSTER_NAME=shop´ |
 | Flag of ´nodedb start´ | ´--cluster-name shop´ |
 
-A size is a number of bytes, with an optional unit ´KiB´, ´MiB´ or ´GiB´. A duration is written as ´500ms´, ´10s´, ´5m´ or ´3h´.
+A size is a number of bytes, with an optional unit: ´64MiB´, ´1.5GiB´ or ´500MB´. ´KiB´, ´MiB´, ´GiB´ and ´TiB´ are powers of 1,024,
+and ´KB´, ´MB´, ´GB´ and ´TB´ are powers of 1,000. Flags read sizes in the same way. A duration is written as ´500ms´, ´10s´, ´5m´ or ´3h´.
 A list is separated by commas, or is a YAML list. A boolean is ´true´ or ´false´.
 Defaults that depend on "memory" use the limit of the machine, the container or ´GOMEMLIMIT´.
 
 ´nodedb settings NAME=VALUE´ changes a **live** setting on one running node, until that node restarts. Other settings need a restart.
-An older name works wherever the current name does. Giving the two names different values in the file, or in variables, is an error.
+An unknown key or flag is an error. An unknown variable gets a warning, but is an error if it resembles a security setting, or begins
+with ´NODEDB_HTTP_´ or ´NODEDB_BACKUP_´.
 `)
 
 func settingsPage() string {
@@ -141,9 +143,6 @@ func settingsPage() string {
 			}
 			if k.Live() {
 				live = "yes"
-			}
-			if k.Alias != "" {
-				text += " Older name: " + code(k.Alias) + "."
 			}
 			p.row(code(k.Name), kind, code(k.Default), live, text)
 		}
