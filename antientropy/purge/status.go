@@ -48,19 +48,14 @@ type RangesSpace struct {
 // NodeSpace is what one node has counted of a table.
 type NodeSpace struct {
 	Address      string     `json:"address"`
-	DiskBytes    uint64     `json:"disk_bytes" doc:"size of the SSTables, without writes that are not flushed yet"`
+	DiskBytes    uint64     `json:"disk_bytes" doc:"size of the SSTables, plus the uncompressed writes that are not flushed yet"`
 	FreeBytes    uint64     `json:"free_bytes" doc:"free space on the node's disk"`
 	Counted      *time.Time `json:"counted" doc:"when the live and waiting figures were counted; null if not yet"`
 	LiveBytes    int64      `json:"live_bytes" doc:"uncompressed size"`
 	WaitingRows  int64      `json:"waiting_rows" doc:"rows and partitions with something deleted or expired"`
 	WaitingBytes int64      `json:"waiting_bytes" doc:"uncompressed size"`
 	Entries      int64      `json:"-"` // storeapi.Census.Rows, for estimates of rows
-
-	WithMemtables uint64 `json:"disk_bytes_with_memtables" doc:"disk_bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
 }
-
-// Size returns the size to show to people. An earlier release reports only DiskBytes.
-func (n *NodeSpace) Size() uint64 { return max(n.DiskBytes, n.WithMemtables) }
 
 // Status asks all members.
 func (p *Purger) Status(ctx context.Context) Space {
@@ -92,7 +87,7 @@ func (p *Purger) tableStatus(surveyed *purgeSurvey, t *schema.Table) TableSpace 
 		r, address := reports[i].byTable[t.Storage], st.Members[i].Address
 		if c := &r.Census; reports[i].Life != 0 {
 			s.Nodes = append(s.Nodes, NodeSpace{
-				Address: address, DiskBytes: r.Disk, WithMemtables: r.Disk + reports[i].Unflushed[t.Storage],
+				Address: address, DiskBytes: r.Disk + reports[i].Unflushed[t.Storage],
 				FreeBytes: reports[i].Free, Counted: dateOf(cmp.Or(r.Counted, row.NoDeletion)),
 				LiveBytes: c.Bytes - c.DeadBytes, WaitingRows: c.Waiting, WaitingBytes: c.DeadBytes, Entries: c.Rows,
 			})

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// watched is what one node saw of its clients' requests for a while. Older nodes send only the Heat.
+// watched is what one node saw of its clients' requests for a while.
 type watched struct {
 	pressure.Heat `msgpack:",inline"`
 	Transactions  transactionCounts

@@ -97,7 +97,8 @@ func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {
 		if s.Bytes, err = a.Store.Size(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}); err != nil {
 			return all, err
 		}
-		s.WithMemtables = s.Bytes + a.Store.UnflushedBytes(t.Storage)
+		s.MemtableBytes = a.Store.UnflushedBytes(t.Storage)
+		s.Bytes += s.MemtableBytes
 		all.FullNames.Add(view.Catalog, t.Keyspace+"."+t.Name)
 		s.MeanBytes = total / max(s.Partitions, 1)
 		all.Tables = append(all.Tables, s)

@@ -19,7 +19,7 @@ import (
 
 // ingestHead is the header of a VerbIngest message. A table that a restore has created receives its rows as SSTables,
 // which bypass the commit log and memtable, where they would delay requests. If that fails (because of a topology
-// change, an older release or an error), the same rows are sent as writes. Receiving them twice does no harm.
+// change or an error), the same rows are sent as writes. Receiving them twice does no harm.
 //
 //	VerbIngest  | version u8 = 1 | ring epoch u64 | storage u32 | start i64 | end i64 | sorted file (vnodes/storage) |      (big-endian)
 type ingestHead struct {

@@ -13,12 +13,7 @@ import (
 func (a *API) describeSettings() (all []api.Setting) {
 	now, first := a.Cluster.Config().Values(), a.Config.Values()
 	for _, k := range config.Keys() {
-		s := api.Setting{Name: k.Name, Value: now[k.Name], AtStart: first[k.Name], Live: k.Live(), Help: k.Help}
-		all = append(all, s)
-		if k.Alias != "" {
-			s.Name, s.AliasOf = k.Alias, k.Name
-			all = append(all, s)
-		}
+		all = append(all, api.Setting{Name: k.Name, Value: now[k.Name], AtStart: first[k.Name], Live: k.Live(), Help: k.Help})
 	}
 	return all
 }

@@ -46,10 +46,9 @@ func (a *API) status(local bool) api.Status {
 				s.Nodes[i].Unreported = true
 				return
 			}
-			s.Nodes[i].DataBytes, s.Nodes[i].WithMemtables, s.Nodes[i].HasParts = r.Load, r.Load, r.Parts != nil
 			if r.Parts != nil {
-				s.Nodes[i].DataBytes, s.Nodes[i].LogBytes = r.Parts.Data, r.Parts.CommitLog
-				s.Nodes[i].WithMemtables = r.Parts.Data + r.Parts.Unflushed
+				s.Nodes[i].DataBytes = r.Parts.Data + r.Parts.Unflushed
+				s.Nodes[i].LogBytes, s.Nodes[i].HasParts = r.Parts.CommitLog, true
 			}
 			s.Nodes[i].LoadBytes, s.Nodes[i].OpenBatches, s.Nodes[i].Open = r.Load, r.Batches, r.Open
 			if (st.Moving() || st.Datacenters.Merging()) && r.Taken != st.RingEpoch {

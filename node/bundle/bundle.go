@@ -1,6 +1,6 @@
 // Package bundle collects what a bug report needs from all nodes into a ZIP archive, without rows or secrets. It is a
-// client of the ordinary HTTP routes, so it works with older nodes too, and needs no traffic between nodes to reach a
-// node. Start reading at Write, then contents.go.
+// client of the ordinary HTTP routes, so it needs no traffic between nodes to reach a node.
+// Start reading at Write, then contents.go.
 //
 // Invariants:
 //

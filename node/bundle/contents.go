@@ -75,7 +75,7 @@ func nodeParts(labels *pseudonyms) []part {
 		}),
 		document("health.json", readiness, allowList{"": {text: "status"}}),
 		document("settings.json", "/v1/settings", allowList{
-			"": {}, "settings": {text: "name alias_of", also: settingValue},
+			"": {}, "settings": {text: "name", also: settingValue},
 		}),
 		document("jobs.json", "/v1/jobs", allowList{"": {}, "jobs": {text: "name state unit last_run last_error_at"}}),
 		document("tables.json", "/v1/node/tables", allowList{

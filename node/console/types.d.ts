@@ -22,7 +22,6 @@ interface RingNode {
   tokens: number;
   data_bytes: number;
   commit_log_bytes: number;
-  has_load_parts?: boolean;
   unreported?: boolean;
   disk_stalled?: boolean;
   unhealthy?: boolean;

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
@@ -80,13 +81,13 @@ func PrintPlan(w io.Writer, p *RingPlan, detail Detail) {
 	} else {
 		t := newTable(w, "address", "owns", "will own", "to stream")
 		for _, m := range p.Nodes {
-			t.AppendRow(table.Row{m.Address, percent(m.Before), percent(m.After), FormatBytes(m.Bytes)})
+			t.AppendRow(table.Row{m.Address, percent(m.Before), percent(m.After), humanize.IBytes(m.Bytes)})
 		}
 		t.Render()
 	}
 	_, _ = fmt.Fprintf(w, "About %s to stream. The node with the most data for its tokens has %.2f times its "+
 		"fair share now, and %.2f times afterwards.\n",
-		FormatBytes(p.Bytes), p.Before, p.After)
+		humanize.IBytes(p.Bytes), p.Before, p.After)
 	printUnsized(w, p.Unsized)
 }
 

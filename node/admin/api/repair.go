@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cheggaaa/pb/v3"
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/vnodes/base/tty"
@@ -106,16 +107,16 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 		for _, r := range s.Ranges {
 			scanned, took, read := "", "", ""
 			if r.Read != nil {
-				scanned, took, read = FormatBytes(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
+				scanned, took, read = humanize.IBytes(r.Scanned), time.Duration(r.Seconds*float64(time.Second)).Round(100*time.Microsecond).String(), ago(s.Now, r.Read)
 			}
 			t.AppendRow(table.Row{s.FullNames.Of(r.Keyspace + "." + r.Table),
 				"(" + r.Start + ", " + r.End + "]", ago(s.Now, r.Agreed), ago(s.Now, r.Compared), r.Rows,
-				FormatBytes(r.Sent + r.Received), scanned, took, read, r.Problem})
+				humanize.IBytes(r.Sent + r.Received), scanned, took, read, r.Problem})
 		}
 	} else {
 		t.AppendHeader(table.Row{"table", "ranges", "last repaired", "never repaired", "rows differed", "bytes", "problem"})
 		for _, sum := range tablesOf(s) {
-			t.AppendRow(table.Row{sum.name, sum.ranges, ago(s.Now, sum.oldest), sum.never, sum.rows, FormatBytes(sum.bytes), sum.problem})
+			t.AppendRow(table.Row{sum.name, sum.ranges, ago(s.Now, sum.oldest), sum.never, sum.rows, humanize.IBytes(sum.bytes), sum.problem})
 		}
 	}
 	t.Render()
@@ -186,7 +187,7 @@ func PrintRepair(w io.Writer, p *RepairProgress, verify bool) {
 		fmt.Fprintf(w, "%d of %d ranges compared: %d rows in %d partitions differed; %d rows were fetched and %d pushed", p.Done, p.Ranges, p.Rows, p.Partitions,
 			p.Fetched, p.Pushed)
 	}
-	_, _ = fmt.Fprintf(w, "; %s exchanged\n", FormatBytes(p.Sent+p.Received))
+	_, _ = fmt.Fprintf(w, "; %s exchanged\n", humanize.IBytes(p.Sent+p.Received))
 	if p.Entries != nil {
 		p.Entries.print(w, verify)
 	}

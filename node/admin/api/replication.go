@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
@@ -42,7 +44,7 @@ func PrintReplication(w io.Writer, p *ReplicationPlan) {
 		t.AppendRow(table.Row{k.Name, factorsText(k.Factors), plan})
 	}
 	t.Render()
-	switch what := count(changed, "keyspace") + ", with about " + FormatBytes(p.Bytes) + " to stream."; {
+	switch what := english.Plural(changed, "keyspace", "") + ", with about " + humanize.IBytes(p.Bytes) + " to stream."; {
 	case changed == 0:
 		_, _ = fmt.Fprintln(w, "There is nothing to change.")
 	case p.Applied:

@@ -5,6 +5,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
@@ -23,7 +25,7 @@ func PrintRing(w io.Writer, p *RingPlan, detail Detail) {
 		printOwners(w, p)
 	}
 	for _, f := range p.Flows[:min(len(p.Flows), shownFlows)] {
-		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, FormatBytes(f.Bytes))
+		_, _ = fmt.Fprintf(w, "%s → %s  %s\n", f.From, f.To, humanize.IBytes(f.Bytes))
 	}
 	if more := len(p.Flows) - shownFlows; more > 0 {
 		_, _ = fmt.Fprintf(w, "and %d smaller streams; --json lists them all\n", more)
@@ -56,7 +58,7 @@ func printOwners(w io.Writer, p *RingPlan) {
 		}
 		dc, rack = m.DC, m.Rack
 		if p.moves() {
-			row = append(row, percent(m.After), FormatBytes(m.Bytes))
+			row = append(row, percent(m.After), humanize.IBytes(m.Bytes))
 		}
 		t.AppendRow(row)
 	}
@@ -72,19 +74,12 @@ func (p *RingPlan) summary() string {
 		racks[[2]string{m.DC, m.Rack}], dcs[m.DC] = true, true
 	}
 	text := fmt.Sprintf("%s in %s of %s; highest ownership is %.2f times the fair share",
-		count(len(p.Nodes), "node"), count(len(racks), "rack"), count(len(dcs), "datacenter"), p.Before)
+		english.Plural(len(p.Nodes), "node", ""), english.Plural(len(racks), "rack", ""), english.Plural(len(dcs), "datacenter", ""), p.Before)
 	if p.moves() {
-		return text + fmt.Sprintf(", %.2f afterwards; about %s to stream", p.After, FormatBytes(p.Bytes))
+		return text + fmt.Sprintf(", %.2f afterwards; about %s to stream", p.After, humanize.IBytes(p.Bytes))
 	}
 	if p.spansMove() {
 		return text + "; spans of ordered tables are moving"
 	}
 	return text + "; no data to stream"
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }

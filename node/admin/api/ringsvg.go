@@ -7,6 +7,8 @@ import (
 	"io"
 	"math"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Radii and widths of the picture, in its own units.
@@ -155,7 +157,7 @@ func drawFlows(b *bytes.Buffer, p *RingPlan, at map[string]*sector) {
 		x, y := point(nodesFrom-6, from.middle())
 		u, v := point(nodesFrom-10, to.middle())
 		fmt.Fprintf(b, `<path d="M%.1f %.1fQ0 0 %.1f %.1f" fill="none" stroke="%s" stroke-width="%.1f" stroke-opacity="0.45"><title>%s → %s: %s</title></path><circle cx="%.1f" cy="%.1f" r="5" fill="%s"/>`+"\n",
-			x, y, u, v, to.fill, 1+(widest-1)*float64(f.Bytes)/float64(most), escaped(f.From), escaped(f.To), FormatBytes(f.Bytes), u, v, to.fill)
+			x, y, u, v, to.fill, 1+(widest-1)*float64(f.Bytes)/float64(most), escaped(f.From), escaped(f.To), humanize.IBytes(f.Bytes), u, v, to.fill)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
@@ -51,7 +52,7 @@ func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpa
 	var sum purge.NodeSpace
 	counted, all := 0, len(nodes)+unreported
 	for _, n := range nodes {
-		sum.DiskBytes += n.Size()
+		sum.DiskBytes += n.DiskBytes
 		sum.FreeBytes += n.FreeBytes
 		sum.LiveBytes += n.LiveBytes
 		sum.WaitingBytes += n.WaitingBytes
@@ -68,7 +69,7 @@ func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpa
 	if unreported > 0 {
 		mark = atLeast
 	}
-	line := table.Row{name, mark + FormatBytes(sum.DiskBytes), mark + FormatBytes(sum.FreeBytes)}
+	line := table.Row{name, mark + humanize.IBytes(sum.DiskBytes), mark + humanize.IBytes(sum.FreeBytes)}
 	if counted == 0 {
 		return append(line, "", "", "", "not yet")
 	}
@@ -76,7 +77,7 @@ func spaceRow(name string, now time.Time, unreported int, nodes ...purge.NodeSpa
 	if counted < all {
 		mark, when = atLeast, fmt.Sprintf("%d of %d nodes", counted, all)
 	}
-	return append(line, mark+FormatBytes(uint64(sum.LiveBytes)), mark+FormatBytes(uint64(sum.WaitingBytes)),
+	return append(line, mark+humanize.IBytes(uint64(sum.LiveBytes)), mark+humanize.IBytes(uint64(sum.WaitingBytes)),
 		mark+fmt.Sprint(sum.WaitingRows), when)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/table"
 )
 
@@ -59,7 +60,7 @@ func (s *Span) fromText() string {
 }
 
 func printSpans(w io.Writer, ordered *OrderedTable) {
-	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", cmp.Or(ordered.FullName, ordered.Table), count(len(ordered.Spans), "span"))
+	_, _ = fmt.Fprintf(w, "Ordered table %s: %s\n", cmp.Or(ordered.FullName, ordered.Table), english.Plural(len(ordered.Spans), "span", ""))
 	t := table.NewWriter()
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
@@ -69,6 +70,6 @@ func printSpans(w io.Writer, ordered *OrderedTable) {
 	}
 	t.Render()
 	if more := len(ordered.Spans) - shownSpans; more > 0 {
-		_, _ = fmt.Fprintf(w, "and %s more; --json lists them all\n", count(more, "span"))
+		_, _ = fmt.Fprintf(w, "and %s more; --json lists them all\n", english.Plural(more, "span", ""))
 	}
 }

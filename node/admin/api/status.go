@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"golang.org/x/term"
 
@@ -151,12 +152,9 @@ func (l *nodeLayout) header() []string {
 }
 
 func (l *nodeLayout) cells(n *RingNode) []string {
-	data, log := FormatBytes(n.DataSize()), FormatBytes(n.LogBytes)
-	switch {
-	case n.Unreported:
+	data, log := humanize.IBytes(n.DataBytes), humanize.IBytes(n.LogBytes)
+	if n.Unreported {
 		data, log = "?", "?"
-	case reportsOnlyLoad(n):
-		data, log = FormatBytes(n.LoadBytes), "?"
 	}
 	id := n.HostID
 	if l.shortIDs {
@@ -187,11 +185,6 @@ func (l *nodeLayout) line(cells []string) string {
 		return columnGap + strings.Join(cells, columnGap)
 	}
 	return strings.Join(cells, columnGap)
-}
-
-// reportsOnlyLoad is true for a node of an older release, which does not tell its commit log from its data.
-func reportsOnlyLoad(n *RingNode) bool {
-	return !n.HasParts && n.LoadBytes > 0 && n.LogBytes == 0
 }
 
 func printNodeNotes(w io.Writer, n *RingNode) {
@@ -231,6 +224,5 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 	note("The disk of %s hangs or is very slow.\n", func(n *RingNode) bool { return n.DiskStalled && !n.Unhealthy })
 	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
 		func(n *RingNode) bool { return n.Unreported })
-	note("DATA includes the commit log for %s (reported by an older release).\n", reportsOnlyLoad)
 	note(OpenWarning, func(n *RingNode) bool { return n.Open })
 }

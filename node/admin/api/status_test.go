@@ -15,7 +15,7 @@ const someHostID = "6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47"
 func TestStatusSeparatesLogFromData(t *testing.T) {
 	s := &Status{Cluster: "test", Epoch: 7, Nodes: []RingNode{
 		{State: "up", Address: "10.0.0.1", DC: "east", LoadBytes: 61 << 20, DataBytes: 13 << 20, LogBytes: 48 << 20},
-		{State: "up", Address: "10.0.1.1", DC: "west", LoadBytes: 61 << 20},
+		{State: "up", Address: "10.0.1.1", DC: "west", LoadBytes: 61 << 20, DataBytes: 61 << 20},
 		{State: "down", Address: "10.0.0.2", DC: "east", Unreported: true, PendingHints: 12, LostHints: 3},
 	}}
 	for i := range s.Nodes {
@@ -24,32 +24,20 @@ func TestStatusSeparatesLogFromData(t *testing.T) {
 	const want = `Cluster test, metadata epoch 7
 
 Datacenter east
-STATE  ADDRESS   RACK   TOKENS      DATA  COMMIT LOG  HINTS  HOST ID
-up     10.0.0.1  rack1      16  13.0 MiB    48.0 MiB      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
-down   10.0.0.2  rack1      16         ?           ?     12  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+STATE  ADDRESS   RACK   TOKENS    DATA  COMMIT LOG  HINTS  HOST ID
+up     10.0.0.1  rack1      16  13 MiB      48 MiB      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+down   10.0.0.2  rack1      16       ?           ?     12  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
 
 Datacenter west
-STATE  ADDRESS   RACK   TOKENS      DATA  COMMIT LOG  HINTS  HOST ID
-up     10.0.1.1  rack1      16  61.0 MiB           ?      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+STATE  ADDRESS   RACK   TOKENS    DATA  COMMIT LOG  HINTS  HOST ID
+up     10.0.1.1  rack1      16  61 MiB         0 B      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
 
 10.0.0.2: 3 hints were dropped. Automatic repair delivers those writes instead.
 No response from 10.0.0.2: sizes are unknown (?), and hint counts may be too low.
-DATA includes the commit log for 10.0.1.1 (reported by an older release).
 `
 	var out strings.Builder
 	if PrintStatus(&out, s); out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", out.String(), want)
-	}
-}
-
-func TestStatusDoesNotTakeAnEmptyCommitLogForAnOlderRelease(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		var out strings.Builder
-		node := RingNode{State: "up", Address: "10.0.0.1", LoadBytes: 3000, HasParts: !older}
-		PrintStatus(&out, &Status{Nodes: []RingNode{node}})
-		if strings.Contains(out.String(), "older release") != older {
-			t.Errorf("older release: %v, but the status is\n%s", older, out.String())
-		}
 	}
 }
 
@@ -67,10 +55,10 @@ func TestTableStatusMarksPartialSums(t *testing.T) {
 	counted := purge.NodeSpace{Address: "10.0.0.1", DiskBytes: 1 << 20, FreeBytes: 1 << 30, LiveBytes: 44 << 20, Counted: &now}
 	waiting := purge.NodeSpace{Address: "2001:0db8:1111:2222:3333:4444:5555:6666", DiskBytes: 1 << 20, FreeBytes: 1 << 30}
 	for want, table := range map[string]purge.TableSpace{
-		"total 2.0 MiB 2.0 GiB 88.0 MiB 0 B 0 2 of 2 nodes":           {Nodes: []purge.NodeSpace{counted, counted}},
-		"total 2.0 MiB 2.0 GiB ≥ 44.0 MiB ≥ 0 B ≥ 0 1 of 2 nodes":     {Nodes: []purge.NodeSpace{counted, waiting}},
-		"total ≥ 1.0 MiB ≥ 1.0 GiB ≥ 44.0 MiB ≥ 0 B ≥ 0 1 of 2 nodes": {Nodes: []purge.NodeSpace{counted}, Unreported: []string{"10.0.0.2"}},
-		"total 1.0 MiB 1.0 GiB ? ? ? 0 of 1 nodes":                    {Nodes: []purge.NodeSpace{waiting}},
+		"total 2.0 MiB 2.0 GiB 88 MiB 0 B 0 2 of 2 nodes":           {Nodes: []purge.NodeSpace{counted, counted}},
+		"total 2.0 MiB 2.0 GiB ≥ 44 MiB ≥ 0 B ≥ 0 1 of 2 nodes":     {Nodes: []purge.NodeSpace{counted, waiting}},
+		"total ≥ 1.0 MiB ≥ 1.0 GiB ≥ 44 MiB ≥ 0 B ≥ 0 1 of 2 nodes": {Nodes: []purge.NodeSpace{counted}, Unreported: []string{"10.0.0.2"}},
+		"total 1.0 MiB 1.0 GiB ? ? ? 0 of 1 nodes":                  {Nodes: []purge.NodeSpace{waiting}},
 	} {
 		var out strings.Builder
 		table.WaitsFor = strings.Repeat("a long reason ", 20)

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
@@ -116,7 +118,7 @@ func rackRow(name string, nodes []RingNode) []string {
 	for i := range nodes {
 		n := &nodes[i]
 		states[n.State]++
-		data, largest, hints = data+n.DataSize(), max(largest, n.DataSize()), hints+n.PendingHints
+		data, largest, hints = data+n.DataBytes, max(largest, n.DataBytes), hints+n.PendingHints
 		if n.Unreported {
 			mark = atLeast
 		}
@@ -124,7 +126,7 @@ func rackRow(name string, nodes []RingNode) []string {
 	return []string{
 		name, strconv.Itoa(len(nodes)), strconv.Itoa(states["up"]), strconv.Itoa(states["down"] + states["removing"]),
 		strconv.Itoa(states["joining"]), strconv.Itoa(states["leaving"]),
-		mark + FormatBytes(data), FormatBytes(largest), strconv.FormatInt(hints, 10),
+		mark + humanize.IBytes(data), humanize.IBytes(largest), strconv.FormatInt(hints, 10),
 	}
 }
 
@@ -138,7 +140,7 @@ func printSummaryNotes(w io.Writer, nodes []RingNode) {
 	}
 	if targets > 0 {
 		_, _ = fmt.Fprintf(w, "Streaming ranges to %s: %s %d of %d\n",
-			count(targets, "node"), bar(copied, ranges), copied, ranges)
+			english.Plural(targets, "node", ""), bar(copied, ranges), copied, ranges)
 	}
 	if dropped > 0 {
 		_, _ = fmt.Fprintf(w, "%d hints were dropped. Automatic repair delivers those writes instead.\n", dropped)
@@ -158,7 +160,7 @@ func printPlanSummary(w io.Writer, p *RingPlan) {
 	if len(notable) > 0 {
 		t := newTable(w, "address", "rack", "state", "owns", "will own", "to stream")
 		for _, m := range notable[:min(len(notable), NotableNodes)] {
-			t.AppendRow(table.Row{m.Address, m.Rack, m.State, percent(m.Before), percent(m.After), FormatBytes(m.Bytes)})
+			t.AppendRow(table.Row{m.Address, m.Rack, m.State, percent(m.Before), percent(m.After), humanize.IBytes(m.Bytes)})
 		}
 		if more := len(notable) - NotableNodes; more > 0 {
 			t.SetCaption("and %d more", more)
@@ -174,7 +176,7 @@ func printPlanSummary(w io.Writer, p *RingPlan) {
 			nodes, least, most = nodes+1, min(least, m.Before), max(most, m.Before)
 		}
 		each := fmt.Sprintf("%.2f to %.2f%%", 100*least, 100*most)
-		t.AppendRow(table.Row{sum.DC, sum.Rack, nodes, percent(sum.Before), each, percent(sum.After), FormatBytes(sum.Bytes)})
+		t.AppendRow(table.Row{sum.DC, sum.Rack, nodes, percent(sum.Before), each, percent(sum.After), humanize.IBytes(sum.Bytes)})
 	}
 	t.SetCaption("--all lists all %d nodes.", len(p.Nodes))
 	t.Render()
@@ -183,7 +185,7 @@ func printPlanSummary(w io.Writer, p *RingPlan) {
 // largestSizeRows is sizeRows with only the nodes that hold the most. The totals cover all nodes.
 func largestSizeRows(t purge.TableSpace, now time.Time) [][]string {
 	t.Nodes = slices.Clone(t.Nodes)
-	slices.SortStableFunc(t.Nodes, func(a, b purge.NodeSpace) int { return cmp.Compare(b.Size(), a.Size()) })
+	slices.SortStableFunc(t.Nodes, func(a, b purge.NodeSpace) int { return cmp.Compare(b.DiskBytes, a.DiskBytes) })
 	rows := sizeRows(&t, now)
 	return slices.Delete(rows, 1+NotableNodes, len(rows)-1)
 }

@@ -18,11 +18,11 @@ type TableStats struct {
 type TableStat struct {
 	Keyspace   string `json:"keyspace"`
 	Table      string `json:"table"`
-	Bytes      uint64 `json:"bytes" doc:"size of the SSTables"`
+	Bytes      uint64 `json:"bytes" doc:"size of the SSTables, plus memtable_bytes"`
 	Partitions int64  `json:"partitions"`
 	MeanBytes  int64  `json:"mean_partition_bytes"`
 
-	WithMemtables uint64 `json:"bytes_with_memtables" doc:"bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
+	MemtableBytes uint64 `json:"memtable_bytes" doc:"uncompressed size of the writes that are not flushed yet"`
 
 	Counted   *time.Time `json:"counted" doc:"when any part of the table was last counted; null if not yet"`
 	LiveBytes int64      `json:"live_bytes" doc:"uncompressed size"`
@@ -32,9 +32,6 @@ type TableStat struct {
 	Tombstones TombstonesPerRead `json:"tombstones_per_read" doc:"in the last five to ten minutes"`
 	Top        *TopPartitions    `json:"top_partitions,omitempty" doc:"missing if the role may not read the table's keys"`
 }
-
-// MemtableBytes returns the size of the writes that are not flushed yet, or 0 from an earlier release.
-func (s *TableStat) MemtableBytes() uint64 { return max(s.Bytes, s.WithMemtables) - s.Bytes }
 
 // TombstonesPerRead summarizes the tombstones and expired rows that a replica's reads have examined.
 type TombstonesPerRead struct {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
@@ -46,14 +47,14 @@ func sizeRows(t *purge.TableSpace, now time.Time) [][]string {
 	rows := [][]string{{"NODE", "ON DISK", "FREE", "LIVE", "DELETED", "DELETED ROWS", "COUNTED"}}
 	row := func(n *purge.NodeSpace, counted string) []string {
 		return []string{
-			n.Address, FormatBytes(n.Size()), FormatBytes(n.FreeBytes), FormatBytes(uint64(n.LiveBytes)),
-			FormatBytes(uint64(n.WaitingBytes)), strconv.FormatInt(n.WaitingRows, 10), counted,
+			n.Address, humanize.IBytes(n.DiskBytes), humanize.IBytes(n.FreeBytes), humanize.IBytes(uint64(n.LiveBytes)),
+			humanize.IBytes(uint64(n.WaitingBytes)), strconv.FormatInt(n.WaitingRows, 10), counted,
 		}
 	}
 	sum, counted := purge.NodeSpace{Address: "total"}, 0
 	for i := range t.Nodes {
 		n := &t.Nodes[i]
-		sum.DiskBytes += n.Size()
+		sum.DiskBytes += n.DiskBytes
 		sum.FreeBytes += n.FreeBytes
 		if n.Counted == nil {
 			rows = append(rows, append(row(n, "")[:3], "?", "?", "?", "not yet"))

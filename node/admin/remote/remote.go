@@ -49,7 +49,7 @@ func (n Node) At(host string) Node {
 }
 
 // Member is the node m of the ring that n has reported. n itself stays at the address that is known to work, which
-// behind a port mapping is not the one that it advertises. Older releases advertise none, and share n's port.
+// behind a port mapping is not the one that it advertises. A member that advertises none shares n's port.
 func (n Node) Member(ring *ringstatus.Ring, m *ringstatus.RingNode) Node {
 	if n.Host = m.Address; m.HostID != ring.Self {
 		_, port, _ := config.SplitAddress(n.addr)

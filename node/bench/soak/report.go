@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/dustin/go-humanize"
 )
 
 const (
@@ -180,7 +180,7 @@ func (r *Report) Print(out io.Writer) error {
 	fmt.Fprintf(&b, "Ran for %s with --seed %d.\n\n", time.Duration(r.Seconds)*time.Second, r.Seed)
 	if r.PeakOperations > 0 {
 		fmt.Fprintf(&b, "Each node had %s of rows. The cluster could serve %.0f operations a second on them, and got half of that.\n",
-			api.FormatBytes(uint64(r.FillBytes)), r.PeakOperations)
+			humanize.IBytes(uint64(r.FillBytes)), r.PeakOperations)
 		fmt.Fprintf(&b, "It ran %d operations; %d were skipped, because it was over %s behind.\n\n", r.Operations, r.Skipped, maxLate)
 	}
 	counts := []Activity{

@@ -7,7 +7,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/dustin/go-humanize"
+
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -104,7 +105,7 @@ func (s scale) checkRoom(dir string) error {
 	usage, err := disk.Real().GetDiskUsage(dir)
 	if need := uint64(diskPerFill * s.fill); err == nil && usage.AvailBytes < need {
 		return fmt.Errorf("the nodes and their backups need %s of disk space, and %s has %s: lower --fill, or choose "+
-			"another disk with --data", api.FormatBytes(need), filepath.Dir(dir), api.FormatBytes(usage.AvailBytes))
+			"another disk with --data", humanize.IBytes(need), filepath.Dir(dir), humanize.IBytes(usage.AvailBytes))
 	}
 	return nil
 }

@@ -35,17 +35,15 @@ export default async function ({page, execute, see, open, inspect}) {
   await page.getByRole('link', {name: 'nyc.flights'}).press('Enter');
   await see('Tombstones per read');
 
-  // A size includes the memtables, if the node reports them.
-  for (const [extra, shown] of [[{disk_bytes_with_memtables: 2048}, '6.0 KiB'], [{disk_bytes_with_memtables: undefined}, '3.0 KiB']]) {
-    await page.route('**/v1/tables', async route => {
-      const json = await (await route.fetch()).json();
-      for (const node of json.tables.flatMap(t => t.nodes)) Object.assign(node, {disk_bytes: 1024}, extra);
-      await route.fulfill({json});
-    });
-    await open('Tables');
-    await page.getByRole('row', {name: `nyc.airlines plain 16 ${shown}`}).waitFor();
-    await page.unroute('**/v1/tables');
-  }
+  // A table's size is the sum over the nodes.
+  await page.route('**/v1/tables', async route => {
+    const json = await (await route.fetch()).json();
+    for (const node of json.tables.flatMap(t => t.nodes)) node.disk_bytes = 1024;
+    await route.fulfill({json});
+  });
+  await open('Tables');
+  await page.getByRole('row', {name: 'nyc.airlines plain 16 3.0 KiB'}).waitFor();
+  await page.unroute('**/v1/tables');
 
   await page.goto(`${page.url().split('#')[0]}#table?${new URLSearchParams({name: markup})}`);
   await page.getByRole('heading', {name: markup}).waitFor();

@@ -1,6 +1,6 @@
 // The nodes by datacenter and rack, and the page of one node.
 import {
-  html, svg, section, following, live, sideBySide, note, facts, table, compactTable, bytes, sizeOf, duration, link, nodeLink,
+  html, svg, section, following, live, sideBySide, note, facts, table, compactTable, bytes, duration, link, nodeLink,
   fewOf, notableNodes,
 } from './kit.js';
 import {byOwner, ownerLink, sizeHeads, sizes, summed} from './data.js';
@@ -47,14 +47,12 @@ const state = m => m.disk_stalled
 /** @param {Member} m */
 const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
 /** @param {Member} m */
-const dataOf = m => sizeOf(m, 'data_bytes');
-/** @param {Member} m */
-const reportedData = m => m.unreported ? '–' : bytes(dataOf(m));
+const reportedData = m => m.unreported ? '–' : bytes(m.data_bytes);
 
 // load lists what a node stores, as far as it has reported that, and the hints that other nodes keep for it.
 /** @type {(m: Member) => [string, Children][]} */
 const load = m => [
-  ['Data', reportedData(m)], ['Commit log', m.has_load_parts && !m.unreported ? bytes(m.commit_log_bytes) : '–'],
+  ['Data', reportedData(m)], ['Commit log', m.unreported ? '–' : bytes(m.commit_log_bytes)],
   ['Pending hints', html('span', {title: 'Writes that the node has missed, and that other nodes keep for it'}, m.pending_hints.toLocaleString('en'))],
 ];
 
@@ -73,7 +71,7 @@ function datacenters({members, datacenters = [], broken_links: broken = [], faul
     const racks = [...Map.groupBy(all, m => m.rack)].map(([rack, some]) =>
       html('div', {class: 'rack'}, html('h3', {}, `Rack: ${rack}`),
         large ? rackSummary(some) : some.map(m => card(m, members.indexOf(m)))));
-    const size = bytes(all.reduce((sum, m) => sum + dataOf(m), 0));
+    const size = bytes(all.reduce((sum, m) => sum + m.data_bytes, 0));
     const summary = note(`${all.filter(m => !gone(m)).length} of ${all.length} nodes up, ${size} of data`);
     const status = datacenters.find(d => d.name === dc)?.status ?? 'active';
     if (datacenters.length > 1) summary.prepend(html('strong', {class: `state ${status}`}, status), ' ');
@@ -111,7 +109,7 @@ function nodeList(members, listAll) {
 // rackSummary has a rack's totals, and a tile for each node.
 /** @param {Member[]} members */
 function rackSummary(members) {
-  const sizes = members.map(dataOf);
+  const sizes = members.map(m => m.data_bytes);
   const tiles = members.map(m => {
     const [look, sign] = gone(m) ? ['down', '×'] : urgency(m) ? ['warning', '!'] : ['up', ''];
     const title = `${m.address}: ${state(m).textContent}`;

@@ -1,6 +1,6 @@
 // The list of tables, the page of one table, and the activity page.
 import {
-  html, table, compactTable, disclosure, live, sideBySide, note, facts, link, nodeLink, bytes, sizeOf, clock, duration,
+  html, table, compactTable, disclosure, live, sideBySide, note, facts, link, nodeLink, bytes, clock, duration,
   number, progress, fewOf,
 } from './kit.js';
 import {graphs} from './graphs.js';
@@ -87,7 +87,7 @@ export const ownerLink = owner => owner ? tableLink(owner) : html('span', {class
 export function summed(parts) {
   return [...Map.groupBy(parts.flatMap(t => t.nodes ?? []), n => n.address)].map(([address, all]) => {
     /** @param {SpaceMeasure} measure */
-    const sum = measure => all.reduce((total, n) => total + sizeOf(n, measure), 0);
+    const sum = measure => all.reduce((total, n) => total + n[measure], 0);
     return {
       address, counted: all.map(n => n.counted ?? '').sort()[0],
       disk_bytes: sum('disk_bytes'), live_bytes: sum('live_bytes'), waiting_bytes: sum('waiting_bytes'),
@@ -200,7 +200,7 @@ function partitions(name, {tables: [t]}) {
   const {reads, p50, p99, max} = t.tombstones_per_read;
   if (!t.counted && !reads) return [];
   const summary = facts([
-    ['Largest partition', t.counted ? bytes(sizeOf(t, 'max_partition_bytes')) : 'not measured yet'],
+    ['Largest partition', t.counted ? bytes(t.max_partition_bytes) : 'not measured yet'],
     ['Tombstones per read', reads ? `p50 ${number(p50)}, p99 ${number(p99)}, max ${number(max)}` : 'no recent reads'],
   ]);
   if (!t.top_partitions) return [summary, note('Partition keys are shown to roles that may read this table.')];

@@ -72,10 +72,6 @@ export function compactTable(label, heads, rows) {
 /** @type {(summary: string, ...children: Children[]) => HTMLElement} */
 export const disclosure = (summary, ...children) => html('details', {class: 'more'}, html('summary', {}, summary), ...children);
 
-// sizeOf returns a size of stored data with the writes that are still in memtables, which older nodes don't report.
-/** @type {<M extends string>(sizes: Record<NoInfer<M>, number>, member: M) => number} */
-export const sizeOf = (sizes, member) => Reflect.get(sizes, `${member}_with_memtables`) ?? sizes[member];
-
 /** @param {number} n */
 export function bytes(n) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(n, 1)) / 10));

@@ -25,10 +25,10 @@ func TestSizesCountTheFirstRow(t *testing.T) {
 		must(t, d.Nodes[0].GetJSON(t.Context(), "/v1/node/tables", &stats))
 		sizes := map[string][]uint64{}
 		for _, s := range space.Tables {
-			sizes[s.Table] = append(sizes[s.Table], s.Nodes[0].WithMemtables)
+			sizes[s.Table] = append(sizes[s.Table], s.Nodes[0].DiskBytes)
 		}
 		for _, s := range stats.Tables {
-			sizes[s.Table] = append(sizes[s.Table], s.WithMemtables)
+			sizes[s.Table] = append(sizes[s.Table], s.Bytes)
 		}
 		for _, tb := range tables {
 			if got := sizes[tb.tableName]; len(got) == 0 || slices.Contains(got, 0) {

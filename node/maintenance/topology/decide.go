@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
@@ -186,5 +188,5 @@ func checkCapacity(nodes []api.PlanMember, disks []*peers.Disk) error {
 func diskSpaceMessage(address string, incoming, spare uint64) string {
 	return fmt.Sprintf("%s would receive about %s, but its disk has room for only %s: free disk space, lower its "+
 		"weight, or add a node first",
-		address, api.FormatBytes(incoming), api.FormatBytes(spare))
+		address, humanize.IBytes(incoming), humanize.IBytes(spare))
 }

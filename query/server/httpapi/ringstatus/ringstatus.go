@@ -118,9 +118,9 @@ type RingNode struct {
 	Copied       int    `json:"ranges_copied" doc:"how many of ranges_to_copy have been streamed"`
 	Open         bool   `json:"open,omitempty" doc:"the node is reachable from other machines and requires no authentication"`
 
-	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables; the newest writes are only in the commit log"`
-	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse; 0 for a node that reports only load_bytes"`
-	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node reports data_bytes and commit_log_bytes apart; an older release does not"`
+	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables, plus the uncompressed writes that are not flushed yet"`
+	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse"`
+	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node has reported data_bytes and commit_log_bytes"`
 	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
 
 	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
@@ -133,12 +133,7 @@ type RingNode struct {
 	PeerAddress string `json:"peer_address,omitempty" doc:"IP:PORT that it advertises to other nodes"`
 	CQLAddress  string `json:"cql_address,omitempty" doc:"IP:PORT that it advertises to drivers"`
 	HTTPAddress string `json:"http_address,omitempty" doc:"IP:PORT of its HTTP API"`
-
-	WithMemtables uint64 `json:"data_bytes_with_memtables" doc:"data_bytes plus the uncompressed writes that are not flushed yet; the size to show to people"`
 }
-
-// DataSize returns the size to show to people. An earlier release reports only DataBytes.
-func (n *RingNode) DataSize() uint64 { return max(n.DataBytes, n.WithMemtables) }
 
 // ToolAgent is the User-Agent of nodedb's own tools. They route no requests, so a drain does not wait for their probes.
 const ToolAgent = "nodedb"
