@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -63,12 +64,12 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 			{"false", "3 entries checked: 1 missing entries were written", true},
 			{"true", "3 entries checked: 0 are missing", false},
 		} {
-			p, err := FollowRepair(callAdmin(t, nodes[0], "repair", name, "verify="+step.verify, nil), nil, false)
+			p, err := api.FollowRepair(callAdmin(t, nodes[0], "repair", name, "verify="+step.verify, nil), nil, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			var out strings.Builder
-			if PrintRepair(&out, p, step.verify == "true"); !strings.Contains(out.String(), step.want) || p.Differs() != step.differs || len(p.Problems) > 0 {
+			if api.PrintRepair(&out, p, step.verify == "true"); !strings.Contains(out.String(), step.want) || p.Differs() != step.differs || len(p.Problems) > 0 {
 				t.Errorf("%s: want %+v, got %q\n%s", name, step, p.Problems, &out)
 			}
 		}

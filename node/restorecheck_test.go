@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -25,7 +26,7 @@ func TestOneReplicaIsEnoughToHideARestoredRow(t *testing.T) {
 		name := fmt.Sprint("t", i)
 		ask("CREATE TABLE k." + name + " (p int PRIMARY KEY)")
 		table, _ := n.cluster.Catalog().Table("k", name)
-		hiddenOf := func(page []byte) (answer HiddenRows) {
+		hiddenOf := func(page []byte) (answer api.HiddenRows) {
 			layout, _ := json.Marshal(snapshot.LayoutOf(table))
 			body := callAdmin(t, n, "hiddenRows", name, "", slices.Concat(layout, []byte("\n"), page))
 			if err := json.NewDecoder(body).Decode(&answer); err != nil {

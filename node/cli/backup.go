@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/backup"
+	"github.com/nodedb/nodedb/node/config"
 )
 
 const (
@@ -36,8 +37,7 @@ func keyFileFlag() cli.Flag {
 }
 
 func backupIDFlag() cli.Flag {
-	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID`, or with last the backup that was written last " +
-		"(default: the newest rows of each table)"}
+	return &cli.StringFlag{Name: "id", Usage: "use the backup with this `ID` (default: the newest rows of each table)"}
 }
 
 func toTimeFlag() cli.Flag {
@@ -46,7 +46,7 @@ func toTimeFlag() cli.Flag {
 }
 
 func scratchFlag() cli.Flag {
-	return &cli.StringFlag{Name: "temp-dir", Aliases: []string{"scratch"},
+	return &cli.StringFlag{Name: "temp-dir",
 		Usage: "`DIR` with space for one node's files (default: the system's temporary directory)"}
 }
 
@@ -66,7 +66,7 @@ command copies only what those logs have gained, which is cheap enough to run ev
   nodedb backup s3://acme-backups/nodedb shop --key-file backup.key
   nodedb backup /mnt/backups --log-only`,
 		Flags: []cli.Flag{databasesFlag(), keyFileFlag(), throttleFlag(), scratchFlag(),
-			&cli.BoolFlag{Name: "no-encryption", Aliases: []string{"plain"},
+			&cli.BoolFlag{Name: "no-encryption",
 				Usage: "allow an unencrypted backup of nodes that use encryption at rest"},
 			&cli.UintFlag{Name: "keep",
 				Usage: "after the backup, delete all but the newest `N` backups of each table", DefaultText: "keep all"},
@@ -76,7 +76,7 @@ command copies only what those logs have gained, which is cheap enough to run ev
 			&cli.StringFlag{Name: "unless-since",
 				Usage: "take no backup if one that began since `TIME`, such as 2026-01-31T03:00:00Z, is complete"},
 			&cli.BoolFlag{Name: "exclude-down", Usage: "skip the nodes that are down or stop answering"},
-			&cli.StringSliceFlag{Name: "exclude-node", Aliases: []string{"without"},
+			&cli.StringSliceFlag{Name: "exclude-node",
 				Usage: "skip the node at `ADDRESS`, which is down; can be repeated"},
 			&cli.StringSliceFlag{Name: "exclude-datacenter",
 				Usage: "skip the datacenter `NAME`, which is down, and the writes that only it has; can be repeated"}},
@@ -120,11 +120,11 @@ func prepareTransfer(c *cli.Context) (backup.Destination, int64, error) {
 }
 
 func readThrottle(c *cli.Context) (int64, error) {
-	throttle, err := humanize.ParseBytes(c.String("throttle"))
+	throttle, err := config.ParseSize(c.String("throttle"))
 	if err != nil || throttle > 0 && throttle < 4<<10 {
 		return 0, usageWithHelp(c, "--throttle: expected 0, or a size of at least 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
-	return int64(throttle), nil
+	return throttle, nil
 }
 
 func lowerPriority(c *cli.Context) {

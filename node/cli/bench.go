@@ -52,7 +52,7 @@ func workloadFlags() []cli.Flag {
 		&cli.BoolFlag{Name: "list", Usage: "list the workloads and exit"},
 		&cli.Float64Flag{Name: "seconds",
 			Usage: "measure each workload for this many `SECONDS`", Value: bench.DefaultSeconds.Seconds()},
-		&cli.Float64Flag{Name: "warmup", Aliases: []string{"warm"},
+		&cli.Float64Flag{Name: "warmup",
 			Usage: "run each workload for this many `SECONDS` before measuring it", Value: 2},
 		&cli.Int64Flag{Name: "ops", Usage: "stop after `N` operations, even if time is left"},
 		&cli.Int64Flag{Name: "rows", Usage: "write `N` rows before the workload (default: depends on the workload)"},
@@ -73,7 +73,7 @@ func workloadFlags() []cli.Flag {
 		&cli.IntFlag{Name: "replication", Usage: "replication `FACTOR` (default: 3, or the number of hosts if that is lower)"},
 		&cli.StringFlag{Name: "keyspace",
 			Usage: "`NAME` of the keyspace; tables in it that are named after a workload are dropped", Value: bench.DefaultKeyspace},
-		&cli.BoolFlag{Name: "reuse-data", Aliases: []string{"keep"},
+		&cli.BoolFlag{Name: "reuse-data",
 			Usage: "reuse the rows of an earlier run with the same --rows"},
 		&cli.IntSliceFlag{Name: "pid",
 			Usage: "`PID` of a server process whose CPU time is measured (default: the local processes that listen " +

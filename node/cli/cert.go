@@ -39,8 +39,8 @@ Examples:
   nodedb cert node 10.0.0.1 10.0.0.2 10.0.0.3
   nodedb start --secure --tls-ca ca.pem --tls-cert 10.0.0.1.pem --tls-key 10.0.0.1.key`,
 		Subcommands: []*cli.Command{
-			{Name: "ca", Aliases: []string{"authority"}, Usage: "create the CA that signs the other certificates",
-				Description: "Writes ca.pem and ca.key. The older name of this command is authority.\n\nExample: nodedb cert ca",
+			{Name: "ca", Usage: "create the CA that signs the other certificates",
+				Description: "Writes ca.pem and ca.key.\n\nExample: nodedb cert ca",
 				Flags:       []cli.Flag{dir}, Action: func(c *cli.Context) error {
 					if err := certs.Found(c.String("dir")); err != nil {
 						return err
@@ -51,7 +51,7 @@ Examples:
 				}},
 			{Name: "node", Usage: "create a certificate and a key for each node", ArgsUsage: "ADDRESS …",
 				Description: "Example: nodedb cert node 10.0.0.1 10.0.0.2 --san db.example.com",
-				Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "san", Aliases: []string{"also"},
+				Flags: []cli.Flag{dir, &cli.StringSliceFlag{Name: "san",
 					Usage: "another host `NAME` or address that clients use for the nodes (subject alternative name); can be " +
 						"repeated"}},
 				Action: func(c *cli.Context) error {

@@ -8,11 +8,11 @@ import (
 	"os"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/consumer"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
@@ -155,7 +155,7 @@ func openSink(c *cli.Context, topic string) (consumer.NamedSink, error) {
 		}
 	}
 	if text := c.String("max-record-size"); text != "" {
-		size, err := humanize.ParseBytes(text)
+		size, err := config.ParseSize(text)
 		if err != nil || size < 1<<10 || size > maxRecordSize {
 			return nil, fmt.Errorf("invalid --max-record-size %q: expected a size from 1KiB to 256MiB", text)
 		}

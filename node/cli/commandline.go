@@ -25,7 +25,6 @@ type commandLine struct {
 	unknown   []string    // --help, -h=HOST, and the flags that the library will refuse
 	arguments []string
 	warnings  []string
-	afterHelp string    // a warning that follows the help
 	warned    *sync.Map // Its keys are the warnings of the running command.
 }
 
@@ -54,9 +53,6 @@ func (l *commandLine) run(app *cli.App, words []string) error {
 	err := cmp.Or(l.read(words), l.resolveShortHost())
 	if err := cmp.Or(l.explainShellHabits(err), l.checkArguments()); err != nil {
 		return usage("%v; see %s --help", err, strings.TrimSpace(app.Name+" "+l.command()))
-	}
-	if l.afterHelp != "" {
-		defer printWarning(l.afterHelp)
 	}
 	if l.nodetool && len(l.path) == 0 { // without a verb, only the help or a suggestion is left to print
 		if len(l.flags) > 0 && len(l.arguments)+len(l.unknown) == 0 { // as after -h $UNSET drain
@@ -185,48 +181,25 @@ func (l *commandLine) read(words []string) error {
 	return nil
 }
 
-// shortHost matches -h with a host, also in MySQL's spelling without a space.
-var shortHost = regexp.MustCompile(`^-h(?:=(.*)|(\d.*|localhost.*))$`)
-
 // resolveShortHost reads -h HOST as --host HOST, or explains what to write instead.
 func (l *commandLine) resolveShortHost() error {
 	var others []string
 	for _, word := range l.unknown {
-		m := shortHost.FindStringSubmatch(word)
-		if m == nil || l.nodetool {
+		host, isShortHost := strings.CutPrefix(word, "-h=")
+		switch {
+		case !isShortHost || l.nodetool:
 			others = append(others, word)
-			continue
-		}
-		switch host := m[1] + m[2]; {
-		case slices.Contains(l.unknown, "--help"), host == "true", host == "help":
-			others = append(others, "--help")
+		case slices.Contains(l.unknown, "--help"): // the help is printed
 		case slices.Contains(acceptShortHost, l.command()):
 			l.flags = append(l.flags, givenFlag{l.lookup("--host"), host})
-		case plainAddress.MatchString(host):
-			return errors.New(l.shortHostAdvice(host))
-		default: // The word may be an argument, as in load -h FILE.
-			others, l.afterHelp = append(others, "--help"), l.shortHostAdvice("HOST")
+		case l.lookup("--host") != nil:
+			return errors.New("-h is short for --help here, and takes no value; to select a node, write --host HOST")
+		default:
+			return errors.New("-h is short for --help here, and takes no value")
 		}
 	}
 	l.unknown = others
 	return nil
-}
-
-// plainAddress matches the words that can only be the address of a node.
-var plainAddress = regexp.MustCompile(`^(localhost|\d+(\.\d+){3}|[^/]*:\d+)$`)
-
-func (l *commandLine) shortHostAdvice(host string) string {
-	switch {
-	case l.lookup("--host") != nil:
-		return "-h is short for --help here; to select a node, write --host " + host
-	case l.lookup("--listen") != nil:
-		return "-h is short for --help here; to listen on an address, write --listen " + host
-	case len(l.path) == 0:
-		return fmt.Sprintf("a command is missing, as in \"nodedb shell -h %s\"", host)
-	case len(subcommandsOf(l.cmd)) > 0:
-		return fmt.Sprintf("-h is short for --help here, and %s requires a command", l.command())
-	}
-	return fmt.Sprintf("-h is short for --help here, and %s has no --host", l.command())
 }
 
 // longFlag matches what is meant as a flag even if it is mistyped, and the -- that ends the flags.
@@ -251,7 +224,7 @@ func argumentRange(argsUsage string) (required, accepted int) {
 	return len(strings.Fields(mandatory)), len(strings.Fields(form))
 }
 
-// checkArguments refuses or reports the arguments that the command would not read.
+// checkArguments refuses the arguments that the command would not read.
 func (l *commandLine) checkArguments() error {
 	if i := slices.Index(l.arguments, ""); i >= 0 {
 		l.warn("argument %d is empty", i+1)
@@ -264,8 +237,6 @@ func (l *commandLine) checkArguments() error {
 		l.arguments[accepted], l.command(), cmp.Or(l.cmd.ArgsUsage, "flags"))
 	switch {
 	case !l.cmd.HideHelpCommand && (l.arguments[0] == "help" || l.arguments[0] == "h"):
-	case !l.nodetool && toleratesSurplus.MatchString(l.command()):
-		l.warn("ignoring the %s", problem)
 	case l.lookup("--host") != nil && !strings.Contains(l.cmd.ArgsUsage, "[HOST"):
 		return fmt.Errorf("%s; select a node with --host", problem)
 	default:
@@ -286,11 +257,8 @@ func (l *commandLine) normalForm() []string {
 		switch earlier, repeated := last[name]; {
 		case repeated && rule.repeat == joinValues:
 			value = joinLists(earlier, value)
-		case repeated && rule.repeat == joinByName:
+		case repeated && rule.repeat == appendValues:
 			value = strings.Trim(earlier+","+value, ",")
-			if assignsTwice(value) {
-				l.warn("%s has values that contradict each other; the last of them is used", name)
-			}
 		case repeated && rule.repeat == keepLast && earlier != value:
 			l.warn("%s is given more than once; only its last value is used", name) // a value may be a secret
 		}
@@ -314,19 +282,6 @@ func joinLists(list, more string) string {
 		}
 	}
 	return list
-}
-
-// assignsTwice reports whether a comma-separated list of [NAME=]VALUE has different values for one name.
-func assignsTwice(list string) bool {
-	items := map[string]string{}
-	for item := range strings.SplitSeq(list, ",") {
-		name := item[:strings.Index(item, "=")+1]
-		if earlier, ok := items[name]; ok && earlier != item {
-			return true
-		}
-		items[name] = item
-	}
-	return false
 }
 
 // checkFlags runs once the library has accepted the flags, just before the command. It prints all warnings.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,11 +14,11 @@ import (
 type repetition int
 
 const (
-	keepLast   repetition = iota // The last value is used, with a warning.
-	joinValues                   // The values form one comma-separated list.
-	joinByName                   // The values form one list of [NAME=]VALUE, in which the last value of a name is used.
-	keepAll                      // The command reads all values, from a slice flag or with occurrences.
-	runForEach                   // The command runs once for each value.
+	keepLast     repetition = iota // The last value is used, with a warning.
+	joinValues                     // The values form one comma-separated list, without repeated items.
+	appendValues                   // The values form one comma-separated list, in which the place of an item matters.
+	keepAll                        // The command reads all values, from a slice flag or with occurrences.
+	runForEach                     // The command runs once for each value.
 )
 
 // flagRule says how the values of a flag are read.
@@ -42,8 +41,8 @@ var flagRules = map[string]flagRule{
 	"--only":             {repeat: joinValues},
 	"--tls-node-names":   {repeat: joinValues},
 	"changes --streams":  {repeat: joinValues},
-	"load --columns":     {repeat: joinValues},
-	"load --dates":       {repeat: joinByName},
+	"load --columns":     {repeat: appendValues},
+	"load --dates":       {repeat: appendValues},
 	"load --key":         {repeat: joinValues},
 	"snapshot --kt-list": {repeat: joinValues},
 	"snapshot --table":   {repeat: joinValues},
@@ -90,9 +89,6 @@ func emptyIsHarmful(c *cli.Context, command, flag string) bool {
 // and stop, so that a user who inserts -h into "decommission HOST" to get the help never removes a node.
 var acceptShortHost = []string{"shell", "status", "health"}
 
-// toleratesSurplus matches the commands that earlier releases ran with too many arguments. They warn; all others refuse.
-var toleratesSurplus = regexp.MustCompile(`^(version|generate \w+|ring (plan|apply|cancel)|backup list|cert ca|bench null)$`)
-
 // mode is a way to run a command in which some of its flags have no effect. Flags that contradict each other are
 // refused by the command itself.
 type mode struct {
@@ -113,7 +109,6 @@ var modes = []mode{
 	{"load", "on line protocol, which uses --http-port", loadsLines, "port"},
 	{"load", "except on line protocol; use --port", func(c *cli.Context) bool { return !loadsLines(c) }, "http-port"},
 	modeWith("unload", "query", "parallel"),
-	modeWithout("unload", "timestamps", "no-row-timestamps"),
 	modeWith("import", "verify", "replication counters"),
 	{"import", "with --verify", func(c *cli.Context) bool { return c.Bool("verify") && !c.Bool("correct") },
 		"ignore-local-writes"},

@@ -102,12 +102,12 @@ func checkFlag(t *testing.T, empty commandLine, f cli.Flag, alias string) {
 		expect(name+"=true "+name+"=false", true, name, alias, "false")
 		return
 	}
-	if rule.repeat == joinValues || rule.repeat == joinByName {
-		expect(name+"=a "+name+"=a,b", rule.repeat == joinByName, name, "a", alias, "b")
+	if rule.repeat == joinValues || rule.repeat == appendValues {
+		expect(name+"=a "+name+"=a,b", false, name, "a", alias, "b")
 	} else {
 		expect(name+"=a "+name+"=b", rule.repeat == keepLast, name, "a", alias, "b")
 	}
-	if rule.repeat != joinByName {
+	if rule.repeat != appendValues {
 		expect(name+"=a "+name+"=a", false, name, "a", alias, "a")
 	}
 	expect(name+"=", !rule.anyText, alias, "")
@@ -125,7 +125,7 @@ func TestNoCommandIgnoresSurplusArguments(t *testing.T) {
 		if strings.Contains(l.cmd.ArgsUsage, "...") || strings.Contains(l.cmd.ArgsUsage, "…") || l.cmd.Subcommands != nil {
 			continue
 		}
-		if l.arguments = strings.Fields("a b c d"); l.checkArguments() == nil && l.warnings == nil {
+		if l.arguments = strings.Fields("a b c d"); l.checkArguments() == nil {
 			t.Errorf("%s ignores an argument", l.command())
 		}
 	}
@@ -149,7 +149,7 @@ func TestNoSubcommandIgnoresItsParentsFlags(t *testing.T) {
 func TestCommandLines(t *testing.T) {
 	for _, c := range []struct{ line, flag, want, says string }{
 		{"start --join a --join b,a", "join", "a,b []", ""},
-		{"start --join-without a --ignore-dead-nodes b", "ignore-dead-nodes", "a,b []", ""},
+		{"start --ignore-dead-nodes a --ignore-dead-nodes b", "ignore-dead-nodes", "a,b []", ""},
 		{"start --data a --data b", "data", "b []", "--data is given more than once"},
 		{"start --data --secure", "", "", "--data requires a value, but --secure follows"},
 		{"start --data --secrue", "", "", "--data requires a value"},
@@ -164,7 +164,7 @@ func TestCommandLines(t *testing.T) {
 		{"load --null -- -- -f", "null", "-- [-f]", ""},
 		{"shell -p --secret", "password", "--secret []", ""},
 		{"undo k.t -p --dry-run", "", "", "-p requires a value"},
-		{"backup d --without a --exclude-node b", "exclude-node", "[a b] [d]", ""},
+		{"backup d --exclude-node a --exclude-node b", "exclude-node", "[a b] [d]", ""},
 		{"backup --key-file list list d", "key-file", "list [d]", ""},
 		{"backup --keep 1 list d", "json", "false [d]", "--keep has no effect on backup list"},
 		{"backup d list", "json", "false [d list]", ""},
@@ -172,13 +172,13 @@ func TestCommandLines(t *testing.T) {
 		{"restore d --merge --as=", "", "", "--as has an empty value; give"},
 		{"--host h status", "host", "h []", ""},
 		{"-h h status k.t", "host", "h [k.t]", ""},
-		{"shell -h10.0.0.1 -e x", "host", "10.0.0.1 []", ""},
+		{"shell -h10.0.0.1 -e x", "", "", "use --host HOST"},
 		{"shell -p -h x", "password", "-h [x]", ""},
-		{"decommission -h h:1", "", "", "write --host h:1"},
-		{"ring -h h:1 show", "", "", "write --host h"},
-		{"start -h ::1", "", "", "write --listen ::1"},
-		{"-h localhost", "", "", "nodedb shell -h localhost"},
-		{"cert ca d", "dir", "certs [d]", `ignoring the unexpected argument "d"`},
+		{"decommission -h h:1", "", "", "write --host HOST"},
+		{"ring -h h:1 show", "", "", "write --host HOST"},
+		{"start -h ::1", "", "", "takes no value"},
+		{"-h localhost", "", "", "takes no value"},
+		{"cert ca d", "", "", `unexpected argument "d"`},
 		{"recover --host h --yes false", "yes", "false []", ""},
 		{"setguardrailsconfig g --json false", "json", "true [g false]", "is read as an argument"},
 		{"nodetool -u repair -pw --x -h h getendpoints k t -1", "password", "--x [k t -1]", ""},
@@ -212,8 +212,7 @@ func TestShortHostWorksOrIsExplained(t *testing.T) {
 		}
 		err := l.resolveShortHost()
 		works := err == nil && slices.Equal(l.normalForm(), []string{"--host=a"})
-		helps := err == nil && l.afterHelp != "" && slices.Contains(l.normalForm(), "--help")
-		if works != slices.Contains(acceptShortHost, l.command()) || works == helps {
+		if works != slices.Contains(acceptShortHost, l.command()) || works == (err != nil) {
 			t.Errorf("%s -h a: got %q and error %v", l.command(), l.normalForm(), err)
 		}
 	}

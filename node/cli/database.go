@@ -71,34 +71,18 @@ func storedName(c *cli.Context, database, name string) (string, error) {
 	return table.Stored(), nil
 }
 
-// nameForRoute is storedName for a name that only a node reads. Only the node's schema tells DATABASE.SCHEMA.TABLE from
-// a table with a dot in its own name, and a node of an older release accepts only stored names.
-func nameForRoute(c *cli.Context, host, name string) (string, error) {
+// nameForRoute is storedName for a name that only a node reads. It leaves DATABASE.SCHEMA.TABLE to the node, whose
+// schema tells that from a table with a dot in its own name.
+func nameForRoute(c *cli.Context, name string) (string, error) {
 	if databaseOf(c) != "" || strings.Contains(name, `"`) {
 		return storedName(c, databaseOf(c), name)
 	}
-	if !hasThreeParts(name) {
-		return name, nil
-	}
-	table, _ := dbname.ParseTable("", name)
-	stored := name
-	for _, k := range keyspacesAt(c, host) {
-		for _, t := range k.Tables {
-			if k.Name+"."+t.Name == name {
-				return name, nil
-			}
-			if k.Database == table.Database && k.Name == table.Keyspace() && t.Name == table.Name {
-				stored = table.Stored()
-			}
-		}
-	}
-	return stored, nil
+	return name, nil
 }
 
 // listedKeyspace is a part of what /v1/schema has about a keyspace.
 type listedKeyspace struct {
 	Name, Database, Schema string
-	Tables                 []struct{ Name string }
 }
 
 // schemaTimeout bounds the request of keyspacesAt, whose node may not be the one that the command is for.

@@ -58,21 +58,6 @@ func TestThreePartsNameATableOrAHost(t *testing.T) {
 	}
 }
 
-// TestRoutesGetStoredNames requires what a node of an older release accepts.
-func TestRoutesGetStoredNames(t *testing.T) {
-	c, err := parse(t, "nodedb", "repair", serveSchema(t), "status")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{
-		"shop.public.orders": "shop.orders", "shop.s2.orders": "shop__s2.orders", "app.a.b": "app.a.b", "app.T": "app.T",
-	} {
-		if got, err := nameForRoute(c, "", name); got != want || err != nil {
-			t.Errorf("%s: got %s, %v; want %s", name, got, err, want)
-		}
-	}
-}
-
 func TestWelcomeNamesTheConsoleAndTheShell(t *testing.T) {
 	c := config.Default()
 	c.Listen, c.NativeTransportPort = "127.0.0.2", 9043

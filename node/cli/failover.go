@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -47,7 +46,7 @@ func failOver(c *cli.Context) error {
 	host, query := c.Args().First(), url.Values{"from": c.StringSlice("from")}
 	var plan api.Failover
 	if err := callNode(c, http.MethodGet, host, "/v1/failover?"+query.Encode(), &plan); err != nil {
-		return explainOlderRelease(c, err)
+		return err
 	}
 	if c.Bool("dry-run") {
 		return printResult(c, plan, func() { api.PrintFailover(stdout, &plan) })
@@ -101,7 +100,7 @@ func failBack(c *cli.Context) error {
 	var result api.Failback
 	path := "/v1/failback?" + url.Values{"datacenter": {c.String("to")}}.Encode()
 	if err := callNode(c, http.MethodPost, c.Args().First(), path, &result); err != nil {
-		return explainOlderRelease(c, err)
+		return err
 	}
 	if len(result.Warnings) > 0 {
 		_, _ = fmt.Fprintln(progressWriter(c), "Waiting until the problem below is fixed. Ctrl-C ends the wait, but not the failback.")
@@ -127,15 +126,6 @@ func failBack(c *cli.Context) error {
 			_, _ = fmt.Fprintln(stdout, "Nothing to do: no datacenter waits for a failback.")
 		}
 	})
-}
-
-// explainOlderRelease words the answer of a node that lacks the routes of failover.
-func explainOlderRelease(c *cli.Context, err error) error {
-	if _, missing := errors.AsType[notFoundError](err); !missing {
-		return err
-	}
-	return fmt.Errorf("%s runs a release without failover: upgrade all nodes first. If a datacenter is permanently lost, "+
-		"give it up with nodedb recover", nodeAddress(c, c.Args().First()))
 }
 
 // progressWriter returns standard output, unless that is for JSON.

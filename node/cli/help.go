@@ -10,8 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/nodedb/nodedb/node/config"
 )
 
 const (
@@ -19,10 +17,6 @@ const (
 	// maxTermWidth is the widest flag or command that has its description on the same line.
 	maxTermWidth = 30
 )
-
-// olderFlags are aliases that keep scripts working. The reference mentions them, and the help doesn't.
-var olderFlags = strings.Fields(
-	"--also --for --half --keep --lose --mend --most --own-warm --plain --quiet-for --scratch --times --warm --without")
 
 // helpPage is the help of one command, from which both --help and the reference are printed.
 type helpPage struct {
@@ -38,7 +32,7 @@ type helpSection struct {
 }
 
 // helpEntry is a command or a flag, with its description.
-type helpEntry struct{ term, text, olderName string }
+type helpEntry struct{ term, text string }
 
 // examplesHeading starts the last part of a command's Description, which has one example on each line.
 var examplesHeading = regexp.MustCompile(`(?m)^Examples?:`)
@@ -119,13 +113,8 @@ var placeholder = regexp.MustCompile("^`([^`]*)`: |`([^`]*)`")
 
 func flagEntry(f cli.Flag) (e helpEntry) {
 	var names []string
-	for i, name := range f.Names() {
-		_, isSetting := config.Lookup(strings.ReplaceAll(name, "-", "_"))
-		if i > 0 && (isSetting || slices.Contains(olderFlags, dashed(name))) {
-			e.olderName = dashed(name)
-		} else {
-			names = append(names, dashed(name))
-		}
+	for _, name := range f.Names() {
+		names = append(names, dashed(name))
 	}
 	e.term = strings.Join(names, ", ")
 	doc, ok := f.(cli.DocGenerationFlag)

@@ -62,11 +62,7 @@ func (p helpPage) markdown(b *strings.Builder, level string) {
 func writeFlagTable(b *strings.Builder, flags []helpEntry) {
 	b.WriteString("\n| Flag | Description |\n|---|---|\n")
 	for _, e := range flags {
-		text := MarkdownSentence(e.text)
-		if e.olderName != "" {
-			text += " Older name: `" + e.olderName + "`."
-		}
-		fmt.Fprintf(b, "| `%s` | %s |\n", strings.ReplaceAll(e.term, "|", `\|`), text)
+		fmt.Fprintf(b, "| `%s` | %s |\n", strings.ReplaceAll(e.term, "|", `\|`), MarkdownSentence(e.text))
 	}
 }
 

@@ -114,21 +114,6 @@ func TestStartHelpFitsTwoScreens(t *testing.T) {
 	}
 }
 
-func TestOlderFlagsKeepWorking(t *testing.T) {
-	for line, flag := range map[string]string{
-		"scrub --mend": "repair", "scrub --lose": "accept-data-loss", "backup d --plain": "no-encryption",
-		"backup d --without a": "exclude-node", "restore d --scratch t": "temp-dir", "backup verify d --scratch t": "temp-dir",
-		"cert authority --dir d": "dir", "cert node a --also b": "san", "hot --for 3s": "duration", "unload f --times": "timestamps",
-		"bench --warm 1": "warmup", "bench --keep": "reuse-data", "bench compare --warm 1": "peer-warmup",
-		"bench compare --own-warm 1": "nodedb-warmup", "bench compare --half": "half-rate", "bench growth --most 1": "max-size",
-		"bench volume --quiet-for 1": "settle", "start --backup-place d": "backup-place",
-	} {
-		if c, err := parse(t, strings.Fields("nodedb "+line)...); err != nil || !c.IsSet(flag) {
-			t.Errorf("%s does not set --%s: %v", line, flag, err)
-		}
-	}
-}
-
 // runCaptured calls Run, and returns all that it printed.
 func runCaptured(t *testing.T, line string) (output string, status int) {
 	t.Helper()

@@ -55,8 +55,6 @@ func LoadCommand() *cli.Command {
 			&cli.StringFlag{Name: "names", Usage: "`STYLE` of a new table's column names: keep, or snake (Order ID becomes order_id)"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "show the detected format, the table and the first rows, without writing"},
 			&cli.StringFlag{Name: "columns", Usage: "comma-separated column `NAMES`, in the order of the fields"},
-			&cli.BoolFlag{Name: "last-flag-wins",
-				Usage: "if --columns, --key or --dates is repeated, use only its last value instead of all values"},
 			&cli.StringFlag{Name: "header",
 				Usage: "number of the header `LINE`, or none; 3-4 uses line 3 and skips line 4, such as a line of units"},
 			&cli.StringFlag{Name: "last-line",
@@ -182,15 +180,7 @@ func loadOptions(c *cli.Context) (load.Options, error) {
 		if !c.IsSet(name) {
 			continue
 		}
-		value := fmt.Sprint(c.Value(name))
-		if given := occurrences(c, name); len(given) > 1 {
-			if last := given[len(given)-1].value; c.Bool("last-flag-wins") {
-				value = last
-			} else if name == "columns" && last != "" {
-				o.LastColumns = strings.Split(last, ",")
-			}
-		}
-		if err := o.Set(name, value); err != nil {
+		if err := o.Set(name, fmt.Sprint(c.Value(name))); err != nil {
 			return o, usage("--%s: %v", name, err)
 		}
 	}

@@ -21,18 +21,13 @@ func TestADirectoryDoesNotHideTheHost(t *testing.T) {
 }
 
 func TestRepeatedListsOfLoad(t *testing.T) {
-	const flags = "nodedb load f --key a --key b --columns a --columns b --dates a=dmy --dates b=mdy"
-	for line, want := range map[string]string{
-		flags:                       "[a b] [a b] [b] map[a:dmy b:mdy]",
-		flags + " --last-flag-wins": "[b] [b] [] map[b:mdy]",
-	} {
-		c, err := parse(t, strings.Fields(line)...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		o, err := loadOptions(c)
-		if got := fmt.Sprint(o.Key, o.Columns, o.LastColumns, o.Dates); err != nil || got != want {
-			t.Errorf("%s: got %s and %v, want %s", line, got, err, want)
-		}
+	const line = "nodedb load f --key a --key b --columns a,- --columns -,b --dates a=dmy --dates b=mdy"
+	c, err := parse(t, strings.Fields(line)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, err := loadOptions(c)
+	if got := fmt.Sprint(o.Key, o.Columns, o.Dates); err != nil || got != "[a b] [a - - b] map[a:dmy b:mdy]" {
+		t.Errorf("got %s and %v", got, err)
 	}
 }

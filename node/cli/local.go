@@ -101,7 +101,7 @@ func memberAt(c *cli.Context, host string) (string, error) {
 	}
 	i := slices.IndexFunc(s.Nodes, func(n api.RingNode) bool { return n.HostID == s.Self })
 	name, _, _ := config.SplitAddress(host)
-	if i < 0 { // an older release
+	if i < 0 { // the node is not in the ring
 		return name, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)

@@ -1,19 +1,14 @@
 package cli
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node/admin/remote"
 )
 
@@ -67,7 +62,7 @@ func verbs(p Program) []*cli.Command {
 		verb("garbagecollect", keyspaceAndTables, "the same as compact; only warns if the role may not compact", garbageCollect,
 			valueOption("granularity g", noEffect("deleted cells are always removed")),
 			valueOption("jobs j", noEffect("tables are compacted one by one"))),
-		verb("drain", "", "finish running requests and stop the node", drainNode),
+		verb("drain", "", "finish running requests and stop the node", post("/v1/drain")),
 		verb("repair", keyspaceAndTables, "repair all replicas of tables now", nodetoolRepair, repairOptions()...),
 		verb("snapshot", "[KEYSPACE[.TABLE]...]", "take a snapshot of the node's data, as hard links", takeSnapshot, tag,
 			valueOption("table cf column-family", "only this `TABLE` of the keyspace"), valueOption("ttl", "delete it after this `TIME`"),
@@ -90,23 +85,6 @@ func verbs(p Program) []*cli.Command {
 
 // NodetoolVerbs returns the commands that follow `nodedb nodetool`.
 func NodetoolVerbs() []*cli.Command { return verbs(ThisProcess()) }
-
-// drainNode returns once the node has stopped serving. A node ends its response only then. Releases before 0.8 answer at
-// once, and are not ready while they finish their requests, which takes at most 10 seconds.
-func drainNode(c *cli.Context, n remote.Node) error {
-	if err := post("/v1/drain")(c, n); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
-	defer cancel()
-	for clock.Sleep(ctx, 50*time.Millisecond) == nil {
-		refusal, ok := errors.AsType[*remote.Refusal](n.Call(ctx, http.MethodGet, "/readyz", nil, nil))
-		if !ok || refusal.Status != http.StatusServiceUnavailable {
-			break
-		}
-	}
-	return c.Err()
-}
 
 // isAddress reports whether an argument is an IP address, with or without a port.
 func isAddress(argument string) bool {

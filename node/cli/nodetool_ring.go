@@ -68,9 +68,6 @@ func describeRing(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	if len(info.Ranges) == 0 {
-		return fmt.Errorf("%s reports no token ranges: upgrade it to this release", n.Host)
-	}
 	show, err := addressFormat(c, n)
 	if err != nil {
 		return err

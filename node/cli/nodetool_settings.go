@@ -73,7 +73,7 @@ func (k numericSetting) get(c *cli.Context, n remote.Node) error {
 	}
 	if d, err := time.ParseDuration(s.Value); err == nil && k.unit == milliseconds {
 		number = fmt.Sprint(d.Milliseconds())
-	} else if size, err := humanize.ParseBytes(s.Value); err == nil && k.bytes > 0 {
+	} else if size, err := config.ParseSize(s.Value); err == nil && k.bytes > 0 {
 		number = humanize.FtoaWithDigits(float64(size)/k.bytes, digits)
 	}
 	return printResult(c, s, func() { stdout.Printf(k.says+"\n", number) })

@@ -25,7 +25,10 @@ func tableStatsOptions() []cli.Flag {
 	}
 }
 
-func byBytes(a, b api.TableStat) int { return cmp.Compare(b.Bytes, a.Bytes) }
+// spaceUsed is Cassandra's figure for a table, which counts only the SSTables.
+func spaceUsed(t api.TableStat) uint64 { return t.Bytes - t.MemtableBytes }
+
+func byBytes(a, b api.TableStat) int { return cmp.Compare(spaceUsed(b), spaceUsed(a)) }
 
 const (
 	meanTombstonesKey = "average_tombstones_per_slice_last_five_minutes"
@@ -104,10 +107,10 @@ func tableStats(c *cli.Context, n remote.Node) error {
 			if i == 0 || t.Keyspace != tables[i-1].Keyspace {
 				stdout.Println("----------------\nKeyspace:", t.Keyspace)
 			}
-			stdout.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, t.Bytes))
+			stdout.Printf("\t\tTable: %s\n\t\tSpace used (live): %s\n", t.Table, formatSize(c, spaceUsed(t)))
 			stdout.Printf("\t\tNumber of partitions (estimate): %d\n\t\tCompacted partition mean bytes: %d\n", t.Partitions, t.MeanBytes)
 			printDeadData(c, &t)
-			stdout.Printf("\t\tMemtable data size: %s\n", formatSize(c, t.MemtableBytes()))
+			stdout.Printf("\t\tMemtable data size: %s\n", formatSize(c, t.MemtableBytes))
 			stdout.Println()
 		}
 	})
@@ -156,8 +159,8 @@ func statsDocument(c *cli.Context, tables []api.TableStat) map[string]any {
 			}
 		}
 		byKeyspace[t.Keyspace][t.Table] = map[string]any{
-			"space_used_live": formatSize(c, t.Bytes), "space_used_total": formatSize(c, t.Bytes),
-			"memtable_data_size":            formatSize(c, t.MemtableBytes()),
+			"space_used_live": formatSize(c, spaceUsed(t)), "space_used_total": formatSize(c, spaceUsed(t)),
+			"memtable_data_size":            formatSize(c, t.MemtableBytes),
 			"number_of_partitions_estimate": t.Partitions, "compacted_partition_mean_bytes": t.MeanBytes,
 			"compacted_partition_maximum_bytes": t.MaxBytes,
 			meanTombstonesKey:                   t.Tombstones.Mean, maxTombstonesKey: t.Tombstones.Max,

@@ -46,16 +46,7 @@ func formatLoad(m *api.MemberInfo) string {
 	if m.LoadBytes == 0 {
 		return "?"
 	}
-	return humanize.IBytes(liveBytes(m))
-}
-
-// liveBytes is what Cassandra calls a node's load: its data, without the commit log. Unlike Cassandra's, it counts the
-// memtables.
-func liveBytes(m *api.MemberInfo) uint64 {
-	if m.DataBytes == 0 && m.LogBytes == 0 { // the queried node's release reports only the total
-		return m.LoadBytes
-	}
-	return m.DataSize()
+	return humanize.IBytes(m.DataBytes) // Unlike in Cassandra, the load counts the memtables.
 }
 
 func self(info *api.Info) *api.MemberInfo {
@@ -133,7 +124,7 @@ func printCluster(_ *cli.Context, info *api.Info) {
 func printGossip(_ *cli.Context, info *api.Info) {
 	for _, m := range info.Members {
 		stdout.Printf("/%s\n  STATUS:%s\n  LOAD:%d\n  SCHEMA:%s\n  DC:%s\n  RACK:%s\n  HOST_ID:%s\n  RPC_READY:%t\n",
-			m.Address, strings.ToUpper(states[m.State].mode), liveBytes(&m), m.Schema, m.DC, m.Rack, m.HostID, states[m.State].status == "Up")
+			m.Address, strings.ToUpper(states[m.State].mode), m.DataBytes, m.Schema, m.DC, m.Rack, m.HostID, states[m.State].status == "Up")
 	}
 }
 

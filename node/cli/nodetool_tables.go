@@ -52,7 +52,7 @@ func post(path string) func(*cli.Context, remote.Node) error {
 	}
 }
 
-// garbageCollect succeeds for every role, as it did in release 0.6.0, because nodes also purge by themselves.
+// garbageCollect succeeds for every role, because nodes also purge by themselves.
 func garbageCollect(c *cli.Context, n remote.Node) error {
 	err := post("/v1/compact")(c, n)
 	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusForbidden {

@@ -49,7 +49,7 @@ func repair(c *cli.Context) error {
 		}
 		return repairStatus(c, host)
 	}
-	what, err := nameForRoute(c, host, what)
+	what, err := nameForRoute(c, what)
 	if err != nil {
 		return err
 	}

@@ -66,9 +66,6 @@ func sendToNode(ctx context.Context, c *cli.Context, method, host, path string, 
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
 	var problem struct{ Detail string }
 	if json.Unmarshal(text, &problem) == nil && problem.Detail != "" {
-		if resp.StatusCode == http.StatusNotFound {
-			return nil, notFoundError{fmt.Errorf("%s: %s", addr, problem.Detail)}
-		}
 		return nil, fmt.Errorf("%s: %s", addr, problem.Detail)
 	}
 	if len(text) > 0 && resp.StatusCode == http.StatusBadRequest { // a port that wants TLS
@@ -76,9 +73,6 @@ func sendToNode(ctx context.Context, c *cli.Context, method, host, path string, 
 	}
 	return nil, fmt.Errorf("%s responded with %s; check that this is the HTTP port of a nodedb node", addr, resp.Status)
 }
-
-// notFoundError is a node's answer that it has no such route or object.
-type notFoundError struct{ error }
 
 // requestError explains why a request got no HTTP response.
 func requestError(addr string, err error) error {

@@ -13,11 +13,12 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/node/maintenance/healing"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 )
@@ -47,9 +48,9 @@ Examples:
 				Usage: "with --data: the node's encryption key `FILE`", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_FILE"}},
 			&cli.StringFlag{Name: "encryption-key-command",
 				Usage: "with --data: the `COMMAND` that prints the node's encryption key", EnvVars: []string{"NODEDB_ENCRYPTION_KEY_COMMAND"}},
-			&cli.BoolFlag{Name: "repair", Aliases: []string{"mend"},
+			&cli.BoolFlag{Name: "repair",
 				Usage: "with --data: remove the damaged ranges, to be rebuilt from other replicas"},
-			&cli.BoolFlag{Name: "accept-data-loss", Aliases: []string{"lose"},
+			&cli.BoolFlag{Name: "accept-data-loss",
 				Usage: "with --repair: also give up damaged writes that no other replica may have"},
 			&cli.StringSliceFlag{Name: "lost-tablespace",
 				Usage: "with --repair: give up the tablespace `NAME`, whose disk is permanently lost, and treat its files as damaged"},
@@ -91,11 +92,11 @@ func scrub(c *cli.Context) (s api.Scrub, _ error) {
 			Data:              c.String("data"),
 			EncryptionKeyFile: c.String("encryption-key-file"), EncryptionKeyCommand: c.String("encryption-key-command"),
 		}
-		fs, err := node.StoredFS(c.Context, settings)
+		fs, err := security.StoredFS(c.Context, settings)
 		if err != nil {
 			return s, err
 		}
-		return node.ScrubData(c.Context, node.ScrubOptions{
+		return admin.ScrubData(c.Context, admin.ScrubOptions{
 			FS: fs, Data: c.String("data"), Repair: c.Bool("repair"), Lose: c.Bool("accept-data-loss"),
 			KeyFlag: healing.KeyFlag(settings), Progress: scrubProgress,
 			Found: func(s api.Scrub) {
@@ -192,11 +193,11 @@ const storeCheckTime = 30 * time.Second
 func diagnoseStore(ctx context.Context, settings *config.Config, d *doctor.Diagnosis) {
 	ctx, cancel := context.WithTimeout(ctx, storeCheckTime)
 	defer cancel()
-	fs, err := node.StoredFS(ctx, settings)
+	fs, err := security.StoredFS(ctx, settings)
 	if err != nil {
 		return
 	}
-	s, err := node.ScrubData(ctx, node.ScrubOptions{FS: fs, Data: settings.Data, KeyFlag: healing.KeyFlag(settings)})
+	s, err := admin.ScrubData(ctx, admin.ScrubOptions{FS: fs, Data: settings.Data, KeyFlag: healing.KeyFlag(settings)})
 	var files []string
 	for _, f := range s.Damaged {
 		files = append(files, f.File)

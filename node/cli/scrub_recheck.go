@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/security"
 )
 
 // quietRecheck is how long the check of a stopped node's tables may take without a message.
@@ -16,7 +17,7 @@ const quietRecheck = 2 * time.Second
 
 // recheckData is the last step of nodedb scrub --accept-data-loss.
 func recheckData(c *cli.Context) (*doctor.Recheck, error) {
-	fs, err := node.StoredFS(c.Context, &config.Config{
+	fs, err := security.StoredFS(c.Context, &config.Config{
 		Data: c.String("data"), EncryptionKeyFile: c.String("encryption-key-file"),
 		EncryptionKeyCommand: c.String("encryption-key-command"),
 	})

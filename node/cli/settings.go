@@ -64,9 +64,6 @@ func listSettings(c *cli.Context, n remote.Node) error {
 	}
 	return printResult(c, all, func() {
 		for _, s := range all.Settings {
-			if s.AliasOf != "" {
-				continue
-			}
 			remark := "needs a restart"
 			if s.Live {
 				remark = "live"
@@ -82,11 +79,8 @@ func listSettings(c *cli.Context, n remote.Node) error {
 func getSetting(c *cli.Context, n remote.Node, name string) (api.Setting, error) {
 	all, err := remote.Get[api.Settings](c.Context, n, "/v1/settings")
 	i := slices.IndexFunc(all.Settings, func(s api.Setting) bool { return s.Name == name })
-	if k, _ := config.Lookup(name); i < 0 { // an older release knows only the alias
-		i = slices.IndexFunc(all.Settings, func(s api.Setting) bool { return s.Name == k.Alias })
-	}
 	if i < 0 {
-		return api.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("%s runs an older release that has no setting %s", n.Host, name))
+		return api.Setting{}, cmp.Or(err, config.Known(name), fmt.Errorf("%s has no setting %s", n.Host, name))
 	}
 	return all.Settings[i], err
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
+	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -103,11 +104,7 @@ func settingFlag(k config.Key, category string) cli.Flag {
 	if k.Default != "" {
 		usage += " (default: " + k.Default + ")"
 	}
-	f := &cli.StringFlag{Name: k.Flag(), Category: category, Usage: usage}
-	if k.Alias != "" {
-		f.Aliases = []string{config.Key{Name: k.Alias}.Flag()}
-	}
-	return f
+	return &cli.StringFlag{Name: k.Flag(), Category: category, Usage: usage}
 }
 
 func start(c *cli.Context) error {
@@ -152,8 +149,8 @@ func runNode(cfg *config.Config, fs disk.FS, printPorts bool) error {
 	if cores := hardware.Local().Cores; cores < runtime.GOMAXPROCS(0) { // Go overlooks the quota of a parent cgroup
 		runtime.GOMAXPROCS(cores)
 	}
-	node.BoundGarbage()
-	resting := node.RestAfterLoad(ctx)
+	resources.BoundGarbage()
+	resting := resources.RestAfterLoad(ctx)
 	defer func() { release(); <-resting }()
 	o := node.Options{
 		Config: cfg, FS: fs, Logger: logger, LogLevel: level, Release: version(), Backup: backup.Scheduled, ArchiveLogs: backup.ScheduledLogs,

@@ -109,7 +109,7 @@ func runUndo(c *cli.Context, request *undo.UndoRequest, out io.Writer, asJSON bo
 	if err != nil {
 		return nil, err
 	}
-	table, err := nameForRoute(c, c.String("host"), c.Args().First())
+	table, err := nameForRoute(c, c.Args().First())
 	if err != nil {
 		return nil, err
 	}
@@ -225,7 +225,7 @@ func (r *undoReport) summary(s *undo.UndoSummary) error {
 }
 
 func listChanges(c *cli.Context) error {
-	table, err := nameForRoute(c, c.String("host"), c.Args().First())
+	table, err := nameForRoute(c, c.Args().First())
 	if err != nil {
 		return err
 	}
@@ -242,8 +242,7 @@ func listChanges(c *cli.Context) error {
 	if c.Bool("json") {
 		return writeJSON(c.App.Writer, list)
 	}
-	table = cmp.Or(list.Table, table) // an earlier release sends none
-	text := fmt.Sprintf("Changes of %s since %s:\n", table, list.From.Format(time.RFC3339))
+	text := fmt.Sprintf("Changes of %s since %s:\n", list.Table, list.From.Format(time.RFC3339))
 	if len(list.Writes)+len(list.Deletions) == 0 {
 		text += "none\n"
 	} else {

@@ -45,12 +45,8 @@ Examples:
 			&cli.StringFlag{Name: "table", Usage: "`KEYSPACE.TABLE` to export"},
 			&cli.StringFlag{Name: "query", Usage: "`SELECT` statement whose result is exported"},
 			&cli.StringFlag{Name: "tokens", Usage: "with --table: export only the token range `FIRST:LAST`"},
-			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"times"},
+			&cli.BoolFlag{Name: "timestamps",
 				Usage: "add columns with the write time and expiry of each row, value and collection element"},
-			&cli.BoolFlag{Name: "no-row-timestamps",
-				Usage: "with --timestamps: leave out the last two columns, writetime() and expires(), which 0.7.0 cannot load"},
-			&cli.BoolFlag{Name: "break-links",
-				Usage: "if FILE is a hard or symbolic link, replace it by a new file, so that the other names keep the old content"},
 			&cli.BoolFlag{Name: "declared-order",
 				Usage: "with --table: write the columns in the order of CREATE TABLE, as is the default in a keyspace made by CREATE SCHEMA"},
 			&cli.StringFlag{Name: "format",
@@ -78,7 +74,7 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 		host = args[1]
 	}
 	o := unload.Options{To: session.Options{Hosts: []string{cqlAddress(c, host)}}, Query: c.String("query"), Times: c.Bool("timestamps"), Parallel: c.Int("parallel")}
-	o.Declared, o.Database, o.NoRowTimes = c.Bool("declared-order"), databaseOf(c), c.Bool("no-row-timestamps")
+	o.Declared, o.Database = c.Bool("declared-order"), databaseOf(c)
 	var err error
 	if name := c.String("table"); name != "" {
 		table, err := dbname.ParseTable(o.Database, name)
@@ -98,7 +94,10 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	}
 	o.Progress = unloadProgress()
 	var summary unload.Summary
-	err = exportWriter(c, args[0])(ctx, args[0], func(out io.Writer) error {
+	if !isStdout(args[0]) && outfile.HasHardLinks(args[0]) {
+		printWarning(args[0] + " has hard links, whose content is replaced too")
+	}
+	err = toFile(ctx, args[0], func(out io.Writer) error {
 		if err := tty.CheckBinary(out); err != nil {
 			if compression != "" || o.Format == formats.Parquet || o.Format == formats.Workbook {
 				return err
@@ -132,18 +131,6 @@ func runUnload(ctx context.Context, c *cli.Context) error {
 	}
 	_, err = fmt.Fprintf(stderr, "%d rows, %.1f s, %.0f rows/s\n", summary.Rows, summary.Seconds, float64(summary.Rows)/max(summary.Seconds, 1e-3))
 	return err
-}
-
-// exportWriter returns the function that writes an export. It warns if other names of the file would get the new rows.
-func exportWriter(c *cli.Context, name string) func(context.Context, string, func(io.Writer) error) error {
-	switch {
-	case isStdout(name):
-	case c.Bool("break-links"):
-		return outfile.WriteUnlinked
-	case outfile.HasHardLinks(name):
-		printWarning(name + " has hard links, whose content is replaced too; with --break-links they keep the old content")
-	}
-	return toFile
 }
 
 // parseTokens reads FIRST:LAST and gives the token before the first.

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"net/http"
 
 	"github.com/urfave/cli/v2"
@@ -35,10 +33,6 @@ func upgradeStep(name, use string) *cli.Command {
 		Action: func(c *cli.Context) error {
 			var u api.Upgrade
 			err := callNode(c, http.MethodPost, c.Args().First(), "/v1/upgrade/"+name, &u)
-			if errors.As(err, new(notFoundError)) {
-				return fmt.Errorf("%s runs a release before 0.7.0: name an upgraded node, or upgrade this one. "+
-					"A node that starts with NODEDB_HOLD_UPGRADE=true holds the upgrade", nodeAddress(c, c.Args().First()))
-			}
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/nodetest/testhost"
 	"github.com/nodedb/nodedb/query"
@@ -111,7 +112,7 @@ func (c *Cluster) isIncomplete(n *node.Node) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(n.Status().Nodes, func(m node.RingNode) bool { return m.State != "up" })
+	return slices.ContainsFunc(n.Status().Nodes, func(m api.RingNode) bool { return m.State != "up" })
 }
 
 func (c *Cluster) close() {

@@ -316,7 +316,7 @@ class Benchmark:
         """Takes turns between queries alone, requests alone, and both."""
         def p99() -> float:
             report = run(cluster.binary, "bench", cluster.hosts[0], "--only", workload, "--rows", 1000, "--rate", rate,
-                         "--seconds", 4, "--warm", 0.5, "--json")
+                         "--seconds", 4, "--warmup", 0.5, "--json")
             return float(json.loads(report)["results"][0]["latency"]["p99_us"])
 
         slowdowns, pairs = [], []

@@ -186,7 +186,7 @@ def doors() -> None:
 def shares() -> None:
     """5,000 requests a second, alone and beside the twelve queries in a loop."""
     def p99(workload: str) -> float:
-        report = json.loads(run(BINARY, "bench", f"{NET}1", "--only", workload, "--rows", 10000, "--rate", 5000, "--seconds", 3, "--warm", 0.5, "--json"))
+        report = json.loads(run(BINARY, "bench", f"{NET}1", "--only", workload, "--rows", 10000, "--rate", 5000, "--seconds", 3, "--warmup", 0.5, "--json"))
         return float(report["results"][0]["latency"]["p99_us"]) / 1000
     for sql in queries.values():
         timed(one, sql, 1)
@@ -203,7 +203,7 @@ def shares() -> None:
 def plain() -> None:
     """Plain CQL on this binary and on the one that BEFORE names, in turns, each with SQL as it comes and no query."""
     def cost(i: int, workload: str) -> tuple[float, float]:
-        r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--pid", servers[i].pid, "--only", workload, "--rows", 10000, "--seconds", 1, "--warm", 0.2, "--json"))["results"][0]
+        r = json.loads(run(BINARY, "bench", f"{NET}{i}", "--pid", servers[i].pid, "--only", workload, "--rows", 10000, "--seconds", 1, "--warmup", 0.2, "--json"))["results"][0]
         return r["ops_per_second"], r["server_cpu_us_per_op"]
     servers = {i: spawn(binary, "start", "--listen", f"{NET}{i}", "--data", i) for i, binary in ((5, BEFORE), (6, BINARY))}
     for workload in "read", "insert":
@@ -221,7 +221,7 @@ def scales() -> None:
     tenth = load(duck(0.01), 1, "tenth", NYC_KEYS | TPCH_KEYS)
     print("ten times the rows take so many times as long:", {name: round(timed(one, sql) / timed(tenth, sql), 1) for name, sql in queries.items()})
     kill(alone)
-    capped, c = node(1, "--sql-memory", "192MiB", "--sql-block-cache-size", "64MiB"), connect(1, "big")
+    capped, c = node(1, "--sql-memory", "192MiB", "--sql-columnar-cache-size", "64MiB"), connect(1, "big")
     for sql in queries.values():
         hold(c.execute(sql).fetchall(), full, sql)
     print(f"in 256 MiB, blocks included: {len(queries)} right answers")
@@ -235,7 +235,7 @@ def survives() -> None:
 
     def ask(sql: str) -> list[tuple[Any, ...]]:
         return c.execute(sql).fetchall()
-    join, db = ["--join", f"{NET}2,{NET}3,{NET}4", "--sql-block-cache-size", 1], duck(0.03)
+    join, db = ["--join", f"{NET}2,{NET}3,{NET}4", "--sql-columnar-cache-size", 1], duck(0.03)
     nodes = {i: node(i, *join) for i in (2, 3, 4)}
     until(all_up)
     c, hits = load(db, 2, "three", NYC_KEYS, 3), 0

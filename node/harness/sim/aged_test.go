@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/damage"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -234,7 +236,7 @@ func (r *agedRun) scrubRunning(m *machine) string {
 	}
 	_, body := r.sendTo(m.i, http.MethodPost, "/v1/scrub")
 	last := body[strings.LastIndex(strings.TrimSpace(body), "\n")+1:]
-	var s node.Scrub
+	var s api.Scrub
 	r.scrubbed[r.lives[m]] = json.Unmarshal([]byte(last), &s) == nil && s.Ended
 	if r.verified[m] = s.Ended && len(s.Damaged) == 0; r.verified[m] {
 		return ""
@@ -250,7 +252,7 @@ func (r *agedRun) scrubStopped(m *machine, lose bool) {
 	if err := m.off(); err != nil {
 		r.note("machine %d stops with: %v", m.i, err)
 	}
-	s, err := node.ScrubData(r.t.Context(), node.ScrubOptions{Data: "/data", FS: m.disk.mu.mem, Repair: true, Lose: lose})
+	s, err := admin.ScrubData(r.t.Context(), admin.ScrubOptions{Data: "/data", FS: m.disk.mu.mem, Repair: true, Lose: lose})
 	r.note("SCRUB of machine %d, accepting loss: %t: %d damaged files, error: %v", m.i, lose, len(s.Damaged), err)
 	switch {
 	case err == nil:

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/history"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -27,7 +27,7 @@ import (
 const createGlobal = "CREATE INDEX by_v ON check.t (v) USING 'global'"
 
 // repairIndex repairs the index by_v, or with "?verify=true" checks it.
-func (s story) repairIndex(query string) (p node.RepairProgress) {
+func (s story) repairIndex(query string) (p api.RepairProgress) {
 	s.t.Helper()
 	client := http.Client{Transport: &http.Transport{DialContext: s.ports.dial, DisableKeepAlives: true}}
 	answer, err := client.Post("http://"+ip(1)+":8181/v1/repair/check/by_v"+query, "", nil)

@@ -51,7 +51,7 @@ func TestExpiryMeetsARestoreAndAnUpload(t *testing.T) {
 		s.mustS3("PUT /b-1?lifecycle", expiryRules)
 		s.wantObjects("b_1", "kept", "logs/a", "tmp/a")
 		backup := t.TempDir()
-		s.mustOperate("backup", "--plain", backup, "s3.b_1")
+		s.mustOperate("backup", "--no-encryption", backup, "s3.b_1")
 		s.play("ALTER TABLE s3.b_1 WITH comment = ''")
 		s.wantObjects("b_1", "kept", "tmp/a")
 		s.mustS3("DELETE /b-1?lifecycle", "")
@@ -66,7 +66,7 @@ func TestExpiryMeetsARestoreAndAnUpload(t *testing.T) {
 			t.Errorf("the undo of an expiry answers %s", body)
 		}
 
-		out, err := s.operate("restore", "--scratch", t.TempDir(), "--as", "s3.b_2", backup, "s3.b_1")
+		out, err := s.operate("restore", "--temp-dir", t.TempDir(), "--as", "s3.b_2", backup, "s3.b_1")
 		if !strings.Contains(out, "are disabled") || err == nil || !strings.Contains(err.Error(), "an unfinished restore") {
 			t.Errorf("the restore says %s, %v", out, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -46,11 +46,11 @@ func TestAnOldCopyIsRefused(t *testing.T) {
 		old := s.copyDisk(3)
 		s.kill(3)
 		s.machines[2].disk.mu.mem = old
-		s.startDoomed(3, node.ErrOldCopy)
-		s.startDoomed(3, node.ErrOldCopy)
+		s.startDoomed(3, peers.ErrOldCopy)
+		s.startDoomed(3, peers.ErrOldCopy)
 		s.kill(1)
 		s.kill(2)
-		s.startDoomed(3, node.ErrOldCopy)
+		s.startDoomed(3, peers.ErrOldCopy)
 	})
 }
 
@@ -61,7 +61,7 @@ func TestACopyFromJustBeforeAStopIsRefused(t *testing.T) {
 		s.succeed(err)
 		s.succeed(m.off())
 		m.disk.mu.mem = old
-		s.startDoomed(3, node.ErrOldCopy)
+		s.startDoomed(3, peers.ErrOldCopy)
 	})
 }
 
@@ -92,7 +92,7 @@ func TestAnOldCopyThatStartsFirstCountsForNoQuorum(t *testing.T) {
 			if l.deadBy() == nil {
 				s.t.Fatalf("after %d starts, the old copy goes on beside a witness", starts)
 			}
-			s.startDoomed(2, node.ErrOldCopy)
+			s.startDoomed(2, peers.ErrOldCopy)
 		})
 	}
 }
@@ -110,7 +110,7 @@ func TestAnyMemberRecognizesAnOldCopy(t *testing.T) {
 			}
 			time.Sleep(noticed)
 			s.machines[0].disk.mu.mem = old
-			s.startDoomed(1, node.ErrOldCopy)
+			s.startDoomed(1, peers.ErrOldCopy)
 		})
 	}
 }

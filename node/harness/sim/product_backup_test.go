@@ -31,7 +31,7 @@ func (r *productRun) destination() string { return filepath.Join(r.folder, "back
 
 // takeBackup runs `nodedb backup`, and returns the new backup's id.
 func (r *productRun) takeBackup(via int, args ...string) (id string, err error) {
-	out, err := r.command("backup", append(args, "--plain", "--host", ip(via), r.destination())...)
+	out, err := r.command("backup", append(args, "--no-encryption", "--host", ip(via), r.destination())...)
 	if err != nil {
 		return "", err
 	}
@@ -59,7 +59,7 @@ func (r *productRun) takeBackupBesideDamage(via int, args ...string) (id string,
 	flip()
 	defer flip()
 	if id, err = r.takeBackup(via, args...); err == nil {
-		out, err := r.command("backup verify", "--scratch", r.folder, "--id", id, r.destination())
+		out, err := r.command("backup verify", "--temp-dir", r.folder, "--id", id, r.destination())
 		if err != nil || strings.Contains(out, `"damaged"`) {
 			r.failf("backup", "%s relies on a damaged file: %v %s", id, err, out)
 		}
@@ -75,7 +75,7 @@ func (r *productRun) backup(s productStep) stepOutcome {
 	r.deliverHints()
 	args, verdict := []string{"--keep", s.text("keep")}, model.Accept
 	if r.seenDown() {
-		args = append(args, "--without", ip(r.fault.active[0].node))
+		args = append(args, "--exclude-node", ip(r.fault.active[0].node))
 	} else {
 		r.heal()
 	}
@@ -160,7 +160,7 @@ func (r *productRun) verifyBackups(overlapped bool) {
 		return missing
 	})
 	for _, b := range r.backups.kept[max(0, len(r.backups.kept)-2):] {
-		if _, err := r.command("backup verify", "--scratch", r.folder, "--id", b.id, r.destination()); err != nil {
+		if _, err := r.command("backup verify", "--temp-dir", r.folder, "--id", b.id, r.destination()); err != nil {
 			r.failf("backup", "%s was taken without an error, and does not verify: %v", b.id, err)
 		}
 	}
@@ -219,7 +219,7 @@ func (r *productRun) restore(s productStep) stepOutcome {
 
 // restoreInto runs `nodedb restore` for one table of a backup. target is KEYSPACE.TABLE.
 func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, target string, merge bool) stepOutcome {
-	args, as := []string{"--id", b.id, "--scratch", r.folder, "--host", ip(via)}, target != from.FullName()
+	args, as := []string{"--id", b.id, "--temp-dir", r.folder, "--host", ip(via)}, target != from.FullName()
 	if as {
 		args = append(args, "--as", target)
 	}

@@ -11,7 +11,8 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/damage"
 	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes"
@@ -78,7 +79,7 @@ func (r *productRun) loseCommitLog(i int) stepOutcome {
 		err = errors.Join(err, m.disk.mu.mem.Remove(f.Path))
 	}
 	if err == nil {
-		_, err = node.ScrubData(context.Background(), node.ScrubOptions{Data: settings.Data, FS: fs, Repair: true, Lose: true})
+		_, err = admin.ScrubData(context.Background(), admin.ScrubOptions{Data: settings.Data, FS: fs, Repair: true, Lose: true})
 	}
 	if err != nil {
 		r.failf("scrub", "node %d: %v", i, err)
@@ -112,7 +113,7 @@ func (r *productRun) unhealed(i int) string {
 	if st := r.metadata(i); st == nil || st.Moving() || slices.ContainsFunc(st.Members, unsettled) {
 		return fmt.Sprintf("node %d is replacing itself", i)
 	}
-	var scrub node.Scrub
+	var scrub api.Scrub
 	r.lastLine(r.admin(i, "POST /v1/scrub"), &scrub)
 	findings := r.admin(i, "GET /v1/doctor")
 	if len(scrub.Damaged) > 0 || stillHealing.MatchString(findings) {

@@ -166,10 +166,10 @@ func (r *productRun) checkItemStream(via int, then string) {
 // restoreItems drops my-items, and brings it back from a backup of its own.
 func (r *productRun) restoreItems(via int) {
 	destination := filepath.Join(r.folder, fmt.Sprint("items-", r.next()))
-	_, err := r.command("backup", "--plain", "--host", ip(via), destination, "dynamo")
+	_, err := r.command("backup", "--no-encryption", "--host", ip(via), destination, "dynamo")
 	r.judge(model.Accept, "the backup of dynamo", err)
 	r.ddl(model.Accept, "DROP TABLE "+storedItems)
-	_, err = r.command("restore", "--scratch", r.folder, "--host", ip(via), destination, storedItems)
+	_, err = r.command("restore", "--temp-dir", r.folder, "--host", ip(via), destination, storedItems)
 	r.judge(model.Accept, "the restore of my-items", err)
 	r.awaitContact()
 }

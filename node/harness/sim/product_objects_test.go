@@ -78,10 +78,10 @@ func (r *productRun) objects(s productStep) stepOutcome {
 // restoreBucket backs up the bucket b-1, drops it, and restores it. It returns the bucket's name.
 func (r *productRun) restoreBucket(via int, rename bool) string {
 	destination := filepath.Join(r.folder, fmt.Sprint("objects-", r.next()))
-	_, err := r.command("backup", "--plain", "--host", ip(via), destination, "s3.b_1")
+	_, err := r.command("backup", "--no-encryption", "--host", ip(via), destination, "s3.b_1")
 	r.judge(model.Accept, "the backup of a bucket", err)
 	r.ddl(model.Accept, "DROP TABLE s3.b_1")
-	args, bucket := []string{"--scratch", r.folder, "--host", ip(via)}, "b-1"
+	args, bucket := []string{"--temp-dir", r.folder, "--host", ip(via)}, "b-1"
 	if rename {
 		args, bucket = append(args, "--as", "s3.b_2"), "b-2"
 	}

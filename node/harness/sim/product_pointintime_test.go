@@ -36,7 +36,7 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	if migrates {
 		r.ddl(model.Accept, "ALTER KEYSPACE ledger WITH point_in_time_recovery = true")
 	}
-	run("backup", "--plain", destination, "ledger")
+	run("backup", "--no-encryption", destination, "ledger")
 	send("UPDATE ledger.a SET v = 'logged' WHERE id = 2")
 	if err := os.WriteFile(destination+".json", []byte(run("changes digest", "ledger")), 0o600); err != nil {
 		r.failf("backup", "%v", err)
@@ -52,7 +52,7 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 		send("INSERT INTO ledger.b (id, v) VALUES (1, 2)")
 	}
 	// The cluster's clocks may differ from the test's, so the moment is that of an archive.
-	before := run("backup", "--log-only", "--plain", destination, "ledger")
+	before := run("backup", "--log-only", "--no-encryption", destination, "ledger")
 	time.Sleep(time.Second)
 	send("DELETE FROM ledger.a WHERE id = 1")
 	if s.text("mistake") == "truncate" {
@@ -61,16 +61,16 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	if migrates {
 		r.ddl(model.Accept, chooseSQL+"ALTER TABLE ledger.b ALTER v TYPE text USING 'lost'")
 	}
-	run("backup", "--log-only", "--plain", destination, "ledger")
+	run("backup", "--log-only", "--no-encryption", destination, "ledger")
 	r.ddl(model.Accept, "DROP TABLE ledger.a")
-	run("restore", "--scratch", r.folder, "--to", archivedUpTo(before), destination, "ledger.a")
+	run("restore", "--temp-dir", r.folder, "--to", archivedUpTo(before), destination, "ledger.a")
 	r.awaitContact()
 	got := send("SELECT id, v FROM ledger.a")
 	if slices.Sort(got); !slices.Equal(got, []string{"1|backed up", "2|logged"}) {
 		r.failf("wrong rows", "ledger.a was restored to %q", got)
 	}
 	if migrates {
-		run("restore", "--scratch", r.folder, "--to", archivedUpTo(before), "--as", "ledger.c", destination, "ledger.b")
+		run("restore", "--temp-dir", r.folder, "--to", archivedUpTo(before), "--as", "ledger.c", destination, "ledger.b")
 		r.awaitContact()
 		if got := send("SELECT id, v FROM ledger.c"); !slices.Equal(got, []string{"1|2"}) {
 			r.failf("wrong rows", "ledger.b was restored to %q", got)

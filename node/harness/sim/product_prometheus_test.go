@@ -29,10 +29,10 @@ func (r *productRun) prometheus(s productStep) stepOutcome {
 		r.reboot(via)
 	case "restore":
 		destination := filepath.Join(r.folder, fmt.Sprint("prometheus-", r.next()))
-		_, err := r.command("backup", "--plain", "--host", ip(via), destination, "prometheus")
+		_, err := r.command("backup", "--no-encryption", "--host", ip(via), destination, "prometheus")
 		r.judge(model.Accept, "the backup of prometheus", err)
 		r.ddl(model.Accept, "DROP TABLE prometheus.samples")
-		_, err = r.command("restore", "--scratch", r.folder, "--host", ip(via), destination, "prometheus.samples")
+		_, err = r.command("restore", "--temp-dir", r.folder, "--host", ip(via), destination, "prometheus.samples")
 		r.judge(model.Accept, "the restore of prometheus.samples", err)
 	}
 	r.awaitContact()

@@ -320,11 +320,11 @@ func (r *productRun) seriesRestore(s productStep) stepOutcome {
 		via, folder := r.coordinator(s), filepath.Join(r.folder, fmt.Sprint("series", r.next()))
 		r.checkSeries(via)
 		before := r.metadata(via).Catalog
-		_, err := r.command("backup", "--plain", "--host", ip(via), folder)
+		_, err := r.command("backup", "--no-encryption", "--host", ip(via), folder)
 		r.judge(model.Accept, "backup", err)
 		for _, name := range []string{pointTable, logTable} {
 			from, copied := x.table(name), x.table(name+"_copy")
-			_, err = r.command("restore", "--scratch", r.folder, "--host", ip(via), "--as", copied.FullName(), folder, from.FullName())
+			_, err = r.command("restore", "--temp-dir", r.folder, "--host", ip(via), "--as", copied.FullName(), folder, from.FullName())
 			r.judge(model.Accept, "the restore of "+from.FullName(), err)
 			r.awaitContact()
 			got, want := r.seriesRows(via, copied, "SELECT * FROM TABLE"), r.seriesRows(via, from, "SELECT * FROM TABLE")

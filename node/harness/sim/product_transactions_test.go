@@ -75,10 +75,10 @@ func (r *productRun) wantDuplicate(via int, text string) {
 // restoreBank drops bank.a, and brings it back from a backup of its own.
 func (r *productRun) restoreBank(via int) {
 	destination := filepath.Join(r.folder, fmt.Sprint("bank-", r.next()))
-	_, err := r.command("backup", "--plain", "--host", ip(via), destination, "bank")
+	_, err := r.command("backup", "--no-encryption", "--host", ip(via), destination, "bank")
 	r.judge(model.Accept, "the backup of bank", err)
 	r.ddl(model.Accept, "DROP TABLE bank.a")
-	_, err = r.command("restore", "--scratch", r.folder, "--host", ip(via), destination, "bank.a")
+	_, err = r.command("restore", "--temp-dir", r.folder, "--host", ip(via), destination, "bank.a")
 	r.judge(model.Accept, "the restore of bank.a", err)
 	r.awaitContact()
 }

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/harness/sim/model"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -51,9 +51,9 @@ func (r *productRun) lastLine(body string, into any) {
 }
 
 // repair repairs a table, or with "?verify=true" only compares its replicas. Either has to succeed.
-func (r *productRun) repair(via int, t *model.Table, query string) (progress node.RepairProgress) {
+func (r *productRun) repair(via int, t *model.Table, query string) (progress api.RepairProgress) {
 	r.await("repair", retryBound, func() string {
-		progress = node.RepairProgress{}
+		progress = api.RepairProgress{}
 		r.lastLine(r.admin(via, "POST /v1/repair/%s/%s%s", t.Keyspace, t.Name, query), &progress)
 		return strings.Join(progress.Problems, "; ")
 	})
@@ -91,7 +91,7 @@ func (r *productRun) checkStatistics(via int) {
 		r.local(via, "SELECT top_type FROM system.top_partitions"+where)
 		r.admin(via, "GET /v1/rows?table=%s", url.QueryEscape(t.Keyspace+"."+t.Name))
 	}
-	var all node.TableStats
+	var all api.TableStats
 	if err := json.Unmarshal([]byte(r.admin(via, "GET /v1/node/tables")), &all); err != nil {
 		r.failf("answer", "%v", err)
 	}
@@ -107,7 +107,7 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 	via := r.coordinator(s)
 	switch what := s.text("what"); what {
 	case "scrub":
-		var scrub node.Scrub
+		var scrub api.Scrub
 		if r.lastLine(r.admin(via, "POST /v1/scrub"), &scrub); !scrub.Ended || len(scrub.Damaged) > 0 {
 			r.failf("scrub", "node %d: %+v", via, scrub)
 		}

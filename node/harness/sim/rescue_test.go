@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/harness/damage"
@@ -63,10 +62,10 @@ func (s story) ageAndKill(machines ...*machine) {
 }
 
 func (s story) giveUpDamage(m *machine) {
-	o := node.ScrubOptions{Data: "/data", FS: m.disk.mu.mem, Repair: true}
-	found, err := node.ScrubData(s.t.Context(), o)
+	o := admin.ScrubOptions{Data: "/data", FS: m.disk.mu.mem, Repair: true}
+	found, err := admin.ScrubData(s.t.Context(), o)
 	if o.Lose = true; errors.Is(err, admin.ErrDataLoss) && strings.Contains(err.Error(), lastResort) {
-		found, err = node.ScrubData(s.t.Context(), o)
+		found, err = admin.ScrubData(s.t.Context(), o)
 	} else if err == nil && !strings.Contains(fmt.Sprint(found.Damaged), "MANIFEST") {
 		s.t.Errorf("repaired without consent: %+v", found)
 	}

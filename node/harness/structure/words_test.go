@@ -36,9 +36,8 @@ var privateTerms = []struct {
 
 // keptNames matches names that contain a private term and must stay.
 var keptNames = regexp.MustCompile(strings.Join([]string{
-	`--mend\b|^mend$`, // the released name of a flag of scrub, and its declaration
-	`json:"[^"]*"`,    // JSON members are part of the API
-	`\w+\.go\b`,       // file names
+	`json:"[^"]*"`, // JSON members are part of the API
+	`\w+\.go\b`,    // file names
 }, "|"))
 
 // inlineCode matches Markdown's code spans, which quote identifiers. Fenced blocks show output, and are checked.
@@ -128,8 +127,7 @@ func TestPrivateTermsAreFound(t *testing.T) {
 		`f("LIST is answered at CQL's door")`:           1,
 		`f("the node is gone " + "for good")`:           1,
 		`f("Sorted\nfiles of " + name + " are mended")`: 2,
-		`f("run nodedb scrub --mend to mend it")`:       1,
-		`f("mend", "json:\"mended\"", "see door.go")`:   0,
+		`f("json:\"mended\"", "see door.go")`:           0,
 		`door("their recommended amendment, outdoors")`: 0,
 	} {
 		expr, err := parser.ParseExpr(source)

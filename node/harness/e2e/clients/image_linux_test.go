@@ -192,8 +192,8 @@ func TestNetworksStatefulSet(t *testing.T) {
 	api.StartTLS()
 	defer api.Close()
 	keys := filepath.Join(im.dir, "certs")
-	im.nodedb("cert", "authority", "--dir", keys)
-	im.nodedb("cert", "node", "nodedb-client", "--also", "localhost", "--also", "127.0.0.1", "--dir", keys)
+	im.nodedb("cert", "ca", "--dir", keys)
+	im.nodedb("cert", "node", "nodedb-client", "--san", "localhost", "--san", "127.0.0.1", "--dir", keys)
 
 	// The mock's certificate is for example.com. Packets from the pods reach it through the router.
 	hosts, pods := map[string]string{"example.com": "192.0.2.100"}, []*instance{}

@@ -52,7 +52,7 @@ func TestDamageIsRebuiltFromOtherReplicas(t *testing.T) {
 	c := e2e.NewCluster(t, 2, map[string]string{"anti-entropy-grace": "24h"})
 	e2e.Start(t, c, c.Nodes...)
 	n, other := c.Nodes[0], c.Nodes[1]
-	e2e.Says(t, 0, "k.t, tokens", "scrub", "--data", damageRows(t, n, 2), "--mend")
+	e2e.Says(t, 0, "k.t, tokens", "scrub", "--data", damageRows(t, n, 2), "--repair")
 	want := e2e.Replica(t, other, "k", "t")
 	e2e.Kill(t, other)
 	if err := n.Start(e2e.Deadline(t, e2e.Wait)); err != nil {
@@ -77,8 +77,8 @@ func TestTheOnlyCopyIsGivenUpOnlyWhenAsked(t *testing.T) {
 	c := e2e.StartCluster(t, 1)
 	n := c.Nodes[0]
 	data := damageRows(t, n, 1)
-	e2e.Says(t, 1, "--accept-data-loss", "scrub", "--data", data, "--mend")
-	e2e.Says(t, 0, "NO OTHER NODE", "scrub", "--data", data, "--mend", "--lose")
+	e2e.Says(t, 1, "--accept-data-loss", "scrub", "--data", data, "--repair")
+	e2e.Says(t, 0, "NO OTHER NODE", "scrub", "--data", data, "--repair", "--accept-data-loss")
 	e2e.Start(t, c, n)
 	e2e.Eventually(t, func() string {
 		rows, err := e2e.TryAsk(t, n, consistency.One, "SELECT k FROM k.t")
@@ -98,7 +98,7 @@ func TestHotPartitionIsFoundAndItsDeletionPurged(t *testing.T) {
 	e2e.Exec(t, client, "CREATE KEYSPACE k"+e2e.SimpleRF3, "CREATE TABLE k.q (k text, c int, PRIMARY KEY (k, c)) WITH gc_grace_seconds = 0")
 	seen := make(chan string, 1)
 	go func() {
-		out, _ := e2e.Run(t, nil, "hot", n.Address, "--for", "1s", "--top", "1")
+		out, _ := e2e.Run(t, nil, "hot", n.Address, "--duration", "1s", "--top", "1")
 		seen <- out
 	}()
 	for i := 0; len(seen) == 0; i++ {

@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// TestUnload takes random rows of every type out by nodedb unload and brings them into another cluster by nodedb load: they are equal, and with --times each cell has the write time and
+// TestUnload takes random rows of every type out by nodedb unload and brings them into another cluster by nodedb load: they are equal, and with --timestamps each cell has the write time and
 // the end that it had.
 func TestUnload(t *testing.T) {
 	testscale.Require(t, testscale.CI)
@@ -31,7 +31,7 @@ func TestUnload(t *testing.T) {
 	for _, run := range []struct {
 		ending string
 		times  []string
-	}{{"csv", nil}, {"tsv.gz", nil}, {"json", nil}, {"parquet", nil}, {"csv.zst", []string{"--times"}}, {"json", []string{"--times"}}, {"parquet", []string{"--times"}}} {
+	}{{"csv", nil}, {"tsv.gz", nil}, {"json", nil}, {"parquet", nil}, {"csv.zst", []string{"--timestamps"}}, {"json", []string{"--timestamps"}}, {"parquet", []string{"--timestamps"}}} {
 		t.Run(strings.Join(append([]string{run.ending}, run.times...), " "), func(t *testing.T) {
 			for _, table := range tables {
 				e2e.Exec(t, target, "TRUNCATE "+table)

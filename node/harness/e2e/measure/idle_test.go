@@ -29,7 +29,7 @@ func BenchmarkIdleWithData(b *testing.B) {
 		return cpuOf(b, c) - before
 	}
 	rows, first := testscale.Count(500_000, 500_000, 10_000_000)/3, c.Nodes[0] // of 1 KB: 10 GB in all at the full scale
-	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", e2e.Itoa(rows), "--seconds", "3600", "--warm", "0", "--consistency", "ALL", "--quiet")
+	command("bench", first.Address, c.Nodes[1].Address, c.Nodes[2].Address, "--only", "insert1k", "--ops", e2e.Itoa(rows), "--seconds", "3600", "--warmup", "0", "--consistency", "ALL", "--quiet")
 	e2e.Exec(b, e2e.Dial(b, first), "ALTER TABLE "+table+" WITH gc_grace_seconds = 0", "DELETE FROM "+table+" WHERE y_id = 'gone'")
 	for _, n := range c.Nodes {
 		command("nodetool", "-h", n.Address, "compact")

@@ -22,7 +22,7 @@ func benchP99(t testing.TB, host string) (count, p99 float64) {
 	t.Helper()
 	// A client on a machine of its own doesn't wait for the node's compactions. Real-time priority stands in for that.
 	out, err := exec.CommandContext(t.Context(), "chrt", "--fifo", "1",
-		e2e.Binary(), "bench", "--only", "insert", "--in-flight", "16", "--warm", "0", "--seconds", fmt.Sprint(p99Seconds), "--json", "--quiet", host).Output()
+		e2e.Binary(), "bench", "--only", "insert", "--in-flight", "16", "--warmup", "0", "--seconds", fmt.Sprint(p99Seconds), "--json", "--quiet", host).Output()
 	var report struct {
 		Results []struct {
 			Latency struct {

@@ -37,12 +37,12 @@ func TestBackupOfThreeRestoredOnOne(t *testing.T) {
 		"CREATE FUNCTION shop.twice(n int) CALLED ON NULL INPUT RETURNS int LANGUAGE javascript AS 'return 2 * n'")
 	old := shopRows(t, a, "shop.t")
 	first := e2e.Operate(t, 0, `\d{8}T\S+Z`, "backup", place, e2e.HostFlag(a))
-	e2e.Operate(t, 1, "could miss acknowledged", "backup", place, e2e.HostFlag(a), "--without", c.Nodes[1].Address, "--without", c.Nodes[2].Address)
+	e2e.Operate(t, 1, "could miss acknowledged", "backup", place, e2e.HostFlag(a), "--exclude-node", c.Nodes[1].Address, "--exclude-node", c.Nodes[2].Address)
 	for i, behind := range c.Nodes { // no replica has all
 		e2e.Kill(t, behind)
 		other := c.Nodes[(i+1)%3]
 		e2e.Ask(t, other, consistency.Quorum, fmt.Sprintf("DELETE FROM shop.t WHERE p = %d", 5+i))
-		e2e.Operate(t, 0, "on 2 nodes", "backup", place, e2e.HostFlag(other), "--without", behind.Address)
+		e2e.Operate(t, 0, "on 2 nodes", "backup", place, e2e.HostFlag(other), "--exclude-node", behind.Address)
 		e2e.Start(t, c, behind)
 	}
 	e2e.Operate(t, 0, "2 tables on 3 nodes", "backup", place, a.Address)

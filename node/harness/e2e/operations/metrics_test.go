@@ -19,7 +19,7 @@ import (
 func TestMonitoring(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	dir := t.TempDir()
-	e2e.Operate(t, 0, "", "cert", "authority", "--dir", dir)
+	e2e.Operate(t, 0, "", "cert", "ca", "--dir", dir)
 	e2e.Operate(t, 0, "", "cert", "node", "--dir", dir, "127.0.0.1")
 	c := e2e.NewCluster(t, 1, map[string]string{
 		"backup-destination": filepath.Join(dir, "backups"), "tls-ca": filepath.Join(dir, "ca.pem"),

@@ -17,7 +17,7 @@ import (
 func TestScheduledBackupRestoredAsFiles(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	place := filepath.Join(t.TempDir(), "nightly backups")
-	from, to := e2e.NewCluster(t, 1, map[string]string{"backup-place": place, "num-tokens": "1"}), e2e.NewCluster(t, 3, map[string]string{"num-tokens": "1"})
+	from, to := e2e.NewCluster(t, 1, map[string]string{"backup-destination": place, "num-tokens": "1"}), e2e.NewCluster(t, 3, map[string]string{"num-tokens": "1"})
 	e2e.Start(t, from, from.Nodes...)
 	e2e.Start(t, to, to.Nodes...)
 	a, b := from.Nodes[0], to.Nodes[0]
