@@ -88,7 +88,7 @@ func (m *migration) batchTasks(t *source, rows []*rowWrite) (tasks []func(contex
 // writeBatch writes rows, and reports those that the cluster refuses.
 func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite) error {
 	rest, err := session.Batches[*rowWrite]{
-		Write:   func(rows []*rowWrite) error { return m.writeRows(ctx, rows) },
+		Write:   func(rows []*rowWrite) error { return writeRows(ctx, m.to, rows) },
 		Refused: refused,
 		Reject:  func(w *rowWrite, why error) { m.noteRejection(t, w, why) },
 	}.Send(batch)
@@ -99,26 +99,26 @@ func (m *migration) writeBatch(ctx context.Context, t *source, batch []*rowWrite
 }
 
 // writeRows sends several rows in one request.
-func (m *migration) writeRows(ctx context.Context, batch []*rowWrite) error {
+func writeRows(ctx context.Context, to *session.Session, batch []*rowWrite) error {
 	if len(batch) == 1 {
-		return m.writeRow(ctx, batch[0])
+		return writeRow(ctx, to, batch[0])
 	}
 	all := session.Write{Now: batch[0].change.Now, Statements: make([]session.Statement, 0, len(batch))}
 	for _, w := range batch {
 		all.Statements = append(all.Statements, w.change.Statements...)
 		all.Once = all.Once || w.once
 	}
-	return m.send(ctx, &all)
+	return send(ctx, to, &all)
 }
 
 // writeRow sends one row, in several requests if it is large.
-func (m *migration) writeRow(ctx context.Context, w *rowWrite) error {
+func writeRow(ctx context.Context, to *session.Session, w *rowWrite) error {
 	for rest := w.change.Statements; len(rest) > 0; {
 		n, size := 1, rest[0].Size()
 		for ; n < min(len(rest), batchRows) && size+rest[n].Size() <= batchBytes; n++ {
 			size += rest[n].Size()
 		}
-		if err := m.send(ctx, &session.Write{Statements: rest[:n], Now: w.change.Now, Once: w.once}); err != nil {
+		if err := send(ctx, to, &session.Write{Statements: rest[:n], Now: w.change.Now, Once: w.once}); err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -127,8 +127,8 @@ func (m *migration) writeRow(ctx context.Context, w *rowWrite) error {
 }
 
 // send ignores an unknown outcome, which only a write with rowWrite.once can have.
-func (m *migration) send(ctx context.Context, w *session.Write) error {
-	if err := m.to.Write(ctx, w); !errors.Is(err, session.ErrUnknown) {
+func send(ctx context.Context, to *session.Session, w *session.Write) error {
+	if err := to.Write(ctx, w); !errors.Is(err, session.ErrUnknown) {
 		return err
 	}
 	return nil
