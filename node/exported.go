@@ -17,16 +17,6 @@ import (
 
 // This file holds the methods of Operations that forward to the parts of a node.
 
-// The results of those methods.
-type (
-	Checksum      = api.Checksum
-	Hot           = api.Hot
-	RangeChecksum = api.RangeChecksum
-	RingPlan      = api.RingPlan
-	Space         = api.Space
-	Status        = api.Status
-)
-
 // Errors that Start, Options.Fatal and the methods of Node report.
 var (
 	ErrDrained = admin.ErrDrained
@@ -35,9 +25,9 @@ var (
 
 func (n *instance) Engine() *query.Engine { return n.doors.engine }
 
-func (n *instance) Status() Status { return n.admin.Status() }
+func (n *instance) Status() api.Status { return n.admin.Status() }
 
-func (n *instance) Plan() *RingPlan { return n.topology.Plan() }
+func (n *instance) Plan() *api.RingPlan { return n.topology.Plan() }
 
 func (n *instance) Apply(ctx context.Context) error { return n.topology.Apply(ctx) }
 
@@ -54,19 +44,19 @@ func (n *instance) Remove(ctx context.Context, id vnodes.HostID) error {
 
 func (n *instance) Refilling() bool { return n.topology.Rebuilder.Refilling() }
 
-func (n *instance) Hot(ctx context.Context, long time.Duration, top int) Hot {
+func (n *instance) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 	return n.admin.Hot(ctx, long, top)
 }
 
-func (n *instance) Space(ctx context.Context) Space { return n.admin.Space(ctx) }
+func (n *instance) Space(ctx context.Context) api.Space { return n.admin.Space(ctx) }
 
 func (n *instance) Agreements() []systables.RangeAgreement { return n.cluster.AntiEntropy() }
 
-func (n *instance) Checksum(ctx context.Context, keyspace, name string) (Checksum, error) {
+func (n *instance) Checksum(ctx context.Context, keyspace, name string) (api.Checksum, error) {
 	return n.admin.Checksum(ctx, keyspace, name)
 }
 
-func (n *instance) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]RangeChecksum, error) {
+func (n *instance) RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]api.RangeChecksum, error) {
 	return n.admin.RangeChecksums(ctx, keyspace, name, now)
 }
 

@@ -52,7 +52,6 @@ func (n *instance) measure() {
 	measureSQL(n.metrics, n.cluster)
 	n.security.Measure(n.metrics)
 	tableMetrics{n.cluster.Catalog, n.coordinator.TimesOfUsed, n.engine.Size, n.cluster.TableStatistics}.register(n.metrics)
-	n.metrics.GaugeFunc("nodedb_storage_bytes", "Disk space used by the store. The same as nodedb_storage_disk_bytes.", func() float64 { return float64(n.engine.DiskBytes()) })
 	n.metrics.GaugeFunc("nodedb_transactions_staged", "SQL transactions in the cluster that have staged schema changes and have not ended.",
 		func() float64 { return float64(len(n.cluster.Catalog().Drafts())) })
 	n.metrics.GaugeFunc("nodedb_hints_pending", "Hints on this node that are waiting to be delivered.", func() float64 {
@@ -75,7 +74,7 @@ func (n *instance) measureClockAndVersions() {
 	n.metrics.GaugeFunc("nodedb_clock_timestamps_ahead_seconds",
 		"How far the node's timestamps are ahead of its clock since a clock was set back, otherwise 0.",
 		func() float64 { return float64(max(0, n.clock.AheadUntil()-n.clock.Time())) / 1e6 })
-	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support, or 0 until all have reached version 10.", func() float64 {
+	n.metrics.GaugeFunc("nodedb_cluster_version", "Internode protocol version that all nodes support.", func() float64 {
 		return float64(n.cluster.protocolVersion())
 	})
 	n.metrics.GaugeFunc("nodedb_fault_tolerance_nodes",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/address"
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -51,9 +52,9 @@ type Operations interface {
 	// Engine answers CQL in process. It is nil until the node listens for clients.
 	Engine() *query.Engine
 	// Status returns the cluster as this node sees it, with the load and hints of every live member.
-	Status() Status
+	Status() api.Status
 	// Plan says what would move if all waiting nodes joined now.
-	Plan() *RingPlan
+	Plan() *api.RingPlan
 	// Apply makes all waiting nodes join. It returns once none waits.
 	Apply(ctx context.Context) error
 	// Cancel calls off all joins and decommissions.
@@ -65,15 +66,15 @@ type Operations interface {
 	// Refilling reports whether memory tables of this node wait for their rows.
 	Refilling() bool
 	// Hot returns the partitions that clients request most during a period.
-	Hot(ctx context.Context, long time.Duration, top int) Hot
+	Hot(ctx context.Context, long time.Duration, top int) api.Hot
 	// Space returns the sizes of all tables on all members.
-	Space(ctx context.Context) Space
+	Space(ctx context.Context) api.Space
 	// Agreements returns when each range of this node was last repaired.
 	Agreements() []systables.RangeAgreement
 	// Checksum reads this node's own copy of a whole table.
-	Checksum(ctx context.Context, keyspace, name string) (Checksum, error)
+	Checksum(ctx context.Context, keyspace, name string) (api.Checksum, error)
 	// RangeChecksums reads this node's own copy of each of its ranges of a table, as of a time in Unix seconds.
-	RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]RangeChecksum, error)
+	RangeChecksums(ctx context.Context, keyspace, name string, now int64) ([]api.RangeChecksum, error)
 	// TakeSnapshot keeps what this node holds of some tables now, for a time or, if ttl is 0, until it is cleared.
 	TakeSnapshot(ctx context.Context, name string, ttl time.Duration, names ...string) (*snapshot.Snapshot, error)
 	// Metadata returns the newest metadata epoch applied here, and a digest of its state. Equal epochs have equal digests.

@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/outbox"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
@@ -106,7 +105,7 @@ func (a *API) describeLogs(answer *api.LogHeads, st *metalog.State) {
 	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
 	answer.Cluster, answer.ClusterID = st.Name, hex.EncodeToString(st.ClusterID[:])
 	// It has the roles, because a table that is newer than the backup has an owner.
-	answer.Catalog = snapshot.ForCommands(st.Catalog).Append(nil)
+	answer.Catalog = st.Catalog.Append(nil)
 }
 
 func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHead {

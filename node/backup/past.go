@@ -345,9 +345,6 @@ func (r *restoring) openAt(ctx context.Context, s destination.Store, o RestoreOp
 	if err != nil {
 		return request{}, err
 	}
-	if o.ID, err = resolveID(ctx, s, o.ID); err != nil {
-		return request{}, err
-	}
 	bases := slices.DeleteFunc(slices.Clone(l.backups), func(m *manifest) bool { return o.ID != "" && m.ID != o.ID })
 	if len(bases) == 0 {
 		_, err := idsIncluding(ctx, s, o.ID)

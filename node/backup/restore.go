@@ -37,10 +37,6 @@ var (
 	maxRemembered = sizes.Vary("backup.maxRemembered", 4<<20, 1)
 )
 
-// olderCounters warns of what the count of hidden rows can't see: older releases reuse a shard's key after a TRUNCATE.
-const olderCounters = "Some nodes run an older release. If they have incremented a counter of %s since a TRUNCATE or DROP, " +
-	"part of its value in the backup stays hidden. To check, restore the table with --as and compare."
-
 // restoring is a restore under way. The rows of all replicas are written with the timestamps that they have, so the cluster merges them as a read would, and writing
 // them again does no harm.
 type restoring struct {
@@ -134,7 +130,7 @@ func (r *restoring) fill(ctx context.Context, counter *rowCounter) (err error) {
 	if err == nil {
 		err = r.sendWholeRows(ctx)
 	}
-	if err != nil && !isFinal(err) && !lacksRoute(err) { // not a refusal that a DROP or RENAME may have caused
+	if err != nil && !isFinal(err) { // not a refusal that a DROP or RENAME may have caused
 		return err
 	}
 	if failed := r.checkIdentities(ctx); failed != nil {
@@ -196,9 +192,6 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 			}
 			to.mayHide = !to.isEmpty(ctx, r.node)
 		}
-		if to.mayHide && from.IsCounter() && ring.ClusterVersion == 0 {
-			r.notes = append(r.notes, fmt.Sprintf(olderCounters, to))
-		}
 	}
 	return nil
 }
@@ -206,26 +199,10 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 // liveCatalog returns the cluster's schema.
 func liveCatalog(ctx context.Context, n remote.Node) (*schema.Catalog, error) {
 	stored, err := remote.Get[api.StoredCatalog](ctx, n, "/v1/restore/catalog")
-	if err == nil {
-		return decodeCatalog(stored.Catalog)
-	}
-	if !lacksRoute(err) {
-		return nil, err
-	}
-	// A node of an older release shows its catalog only in a snapshot.
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	var taken snapshot.Snapshot
-	path := "/v1/snapshots/restore-" + time.Now().UTC().Format(idLayout)
-	if err := n.Call(ctx, http.MethodPost, path+"/take?ttl=1m", nil, &taken); err != nil {
-		return nil, err
-	}
-	_ = n.Call(ctx, http.MethodDelete, path, nil, nil) // else it expires
-	state, err := decodeState(taken.State)
 	if err != nil {
 		return nil, err
 	}
-	return state.Catalog, nil
+	return decodeCatalog(stored.Catalog)
 }
 
 func (r *restoring) count(ctx context.Context, counter *rowCounter) {

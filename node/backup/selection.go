@@ -169,10 +169,6 @@ type selection struct {
 
 // selectBackups finds the newest complete copy of each named table. With an ID, it looks only at that backup.
 func selectBackups(ctx context.Context, s destination.Store, id string, names []string) (*selection, error) {
-	id, err := resolveID(ctx, s, id)
-	if err != nil {
-		return nil, err
-	}
 	list, err := idsIncluding(ctx, s, id)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ Below the table is advice for partitions that keep growing, and for ordered tabl
 Examples:
   nodedb hot 127.0.0.2 --watch`,
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "duration", Aliases: []string{"for"}, Value: 2 * time.Second,
+			&cli.DurationFlag{Name: "duration", Value: 2 * time.Second,
 				Usage: "sample for this `DURATION`, at most 20s"},
 			&cli.IntFlag{Name: "top", Value: 10, Usage: "show `N` partitions, at most 100"},
 			&cli.BoolFlag{Name: "watch", Usage: "repeat until Ctrl-C"},

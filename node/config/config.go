@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/spelling"
@@ -25,7 +27,7 @@ var ErrConfig = errors.New("configuration")
 // Duration is a time.Duration written as Cassandra writes them: 10s, 500ms, 3h.
 type Duration time.Duration
 
-// Size is a number of bytes, written 1024KiB, 64MiB, 1GiB or plain.
+// Size is a number of bytes, written as ParseSize reads it.
 type Size = int64
 
 // Share is a number from 0 to 1.
@@ -54,7 +56,7 @@ type Config struct {
 	// BootstrapExpect keeps nodes that each resolve a service's name to a part of its addresses from bootstrapping several clusters.
 	BootstrapExpect int `key:"bootstrap_expect" default:"0" help:"number of seed nodes, a majority of which must be up to bootstrap a cluster; 0 means the number of entries in join, or 3 if join is a single host name"`
 	// JoinWithout: what only these have is lost, of what this node takes over. It waits for them otherwise.
-	JoinWithout []string `key:"ignore_dead_nodes" alias:"join_without" default:"" help:"addresses of permanently lost nodes that this node does not wait for while it joins; data that only they had is lost"`
+	JoinWithout []string `key:"ignore_dead_nodes" default:"" help:"addresses of permanently lost nodes that this node does not wait for while it joins; data that only they had is lost"`
 	// Replace: the one that is gone must be a member still; this node takes its tokens, and may have its address.
 	Replace string `key:"replace" default:"" help:"address or host ID of a permanently lost node that this node replaces"`
 	// ReuseAddress: without it, a new single node stops when another cluster expects a member at its address.
@@ -66,9 +68,8 @@ type Config struct {
 	// Weight: a machine twice as big takes twice the data and requests. By default a node that joins has as much for its cores and memory as the others have for theirs, and keeps that.
 	Weight string `key:"weight" default:"" help:"ownership relative to other nodes: 1 is normal, 2 is twice the data, 0 is a coordinator without data; if empty, it is derived from CPU cores and memory when the node joins"`
 	// NumTokens is Weight in tokens: UsualTokens are one.
-	NumTokens int `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
-	// HoldUpgrade is best given as a variable: 0.6.0 ignores an unknown variable, but refuses an unknown key or flag.
-	HoldUpgrade bool `key:"hold_upgrade" default:"false" help:"hold the cluster's upgrade to this release until nodedb upgrade finish, so that nodes can go back; set it as NODEDB_HOLD_UPGRADE, because 0.6.0 refuses the key and the flag"`
+	NumTokens   int  `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
+	HoldUpgrade bool `key:"hold_upgrade" default:"false" help:"hold the cluster's upgrade to this release until nodedb upgrade finish, so that nodes can go back"`
 
 	// InternodeCompression: a connection is compressed if the settings of both its nodes include it.
 	InternodeCompression string `key:"internode_compression" default:"dc" one:"none dc all" topic:"Network" help:"which traffic between nodes is compressed: that between datacenters (dc), all, or none"`
@@ -83,7 +84,7 @@ type Config struct {
 
 	// HTTPNames keep web pages out whose own name is pointed at this node's address: a browser would let them read the answers. On a loopback address no other name is
 	// answered; elsewhere any is until some are given here.
-	HTTPNames []string `key:"http_allowed_hosts" alias:"http_names" default:"" help:"host names accepted in the Host header of HTTP requests, besides IP addresses and localhost; if empty, a node on a loopback address accepts no other name, and other nodes accept any"`
+	HTTPNames []string `key:"http_allowed_hosts" default:"" help:"host names accepted in the Host header of HTTP requests, besides IP addresses and localhost; if empty, a node on a loopback address accepts no other name, and other nodes accept any"`
 	// HTTPOrigins are as the user wrote them. Origins returns them as browsers do.
 	HTTPOrigins []string `key:"http_allowed_origins" default:"" help:"origins of the web applications that may call the HTTP API from a browser (CORS), such as https://app.example.com; none by default"`
 
@@ -159,7 +160,7 @@ type Config struct {
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`
 
 	// BackupPlace gets one backup of the whole cluster at each time, however many nodes share it.
-	BackupPlace string   `key:"backup_destination" alias:"backup_place" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; nodes that share it take turns; empty disables them"`
+	BackupPlace string   `key:"backup_destination" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; nodes that share it take turns; empty disables them"`
 	BackupAt    []string `key:"backup_at" live:"yes" default:"03:00" help:"times of day for scheduled backups, as HH:MM in UTC"`
 	BackupKeep  int      `key:"backup_keep" live:"yes" default:"7" help:"number of scheduled backups to keep; 0 keeps all"`
 	// BackupTrustDestination passes --trust-destination to scheduled backups.
@@ -210,7 +211,7 @@ type Config struct {
 	SQLMemory         Size     `key:"sql_memory" default:"0" help:"memory for all SQL queries on this node; 0 means an eighth of memory"`
 	SQLQueryMemory    Size     `key:"sql_query_memory" default:"0" help:"memory for one SQL query, which spills to disk near this limit; 0 means half of sql_memory"`
 	SQLSpillSize      Size     `key:"sql_spill_size" default:"16GiB" help:"disk space that all SQL queries on this node may spill to; 0 disables spilling"`
-	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" alias:"sql_block_cache_size" default:"0" help:"size of the columnar cache for SQL scans; 0 means 1/16 of memory; any other value below 1MiB disables it"`
+	SQLBlockCacheSize Size     `key:"sql_columnar_cache_size" default:"0" help:"size of the columnar cache for SQL scans; 0 means 1/16 of memory; any other value below 1MiB disables it"`
 	SQLBlockDiskSize  Size     `key:"sql_columnar_cache_disk_size" default:"16GiB" help:"disk space for the columnar cache, which then survives restarts; 0 keeps the cache in memory only"`
 	SQLShuffleRows    int      `key:"sql_shuffle_rows" default:"1000000" help:"number of input rows from which a join, GROUP BY, DISTINCT or window is shuffled over all nodes of the datacenter; 0 disables shuffles"`
 	SQLRequestTimeout Duration `key:"sql_request_timeout" default:"10m" help:"how long a SQL query may run to produce one page of its result; the default does not limit schema changes and writes of many rows"`
@@ -232,8 +233,6 @@ type Config struct {
 type Key struct {
 	Name, Default, Help string
 	List                bool
-	// Alias is an older name that is accepted wherever Name is, or empty.
-	Alias string
 }
 
 // Flag is the setting's command-line name.
@@ -256,7 +255,7 @@ func Keys() []Key {
 
 func keyOf(f reflect.StructField) Key {
 	return Key{
-		Name: f.Tag.Get("key"), Default: f.Tag.Get("default"), Help: f.Tag.Get("help"), Alias: f.Tag.Get("alias"),
+		Name: f.Tag.Get("key"), Default: f.Tag.Get("default"), Help: f.Tag.Get("help"),
 		List: f.Type.Kind() == reflect.Slice,
 	}
 }
@@ -291,13 +290,11 @@ func (c *Config) Set(name, text string) error {
 	return nil
 }
 
-// Values returns all settings by name and by alias, in the form that Set accepts.
+// Values returns all settings by name, in the form that Set accepts.
 func (c *Config) Values() map[string]string {
 	values, v := map[string]string{}, reflect.ValueOf(c).Elem()
 	for _, f := range fields {
-		for _, name := range keyOf(f).Names() {
-			values[name] = textOf(v.FieldByIndex(f.Index).Interface())
-		}
+		values[keyOf(f).Name] = textOf(v.FieldByIndex(f.Index).Interface())
 	}
 	if c.EncryptionKeyCommand != "" {
 		values["encryption_key_command"] = "<REDACTED>" // it may hold a secret
@@ -378,24 +375,15 @@ func setField(f reflect.Value, text string) error {
 	return nil
 }
 
-// ParseSize reads a size as the settings spell it, such as 64MiB.
+// ParseSize reads the size in any setting or flag, such as 64MiB or 1.5GB. It refuses a comma, which humanize would
+// skip, so that 1,5GB doesn't become 15GB. It also refuses a fraction without a unit, which may round to 0.
 func ParseSize(text string) (Size, error) {
-	units := []struct {
-		suffix string
-		bytes  int64
-	}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}, {"", 1}}
-	for _, u := range units {
-		number, ok := strings.CutSuffix(strings.ToLower(text), strings.ToLower(u.suffix))
-		if !ok {
-			continue
-		}
-		n, err := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-		if err != nil || n < 0 || n > (1<<62)/u.bytes {
-			break
-		}
-		return Size(n * u.bytes), nil
+	size, err := humanize.ParseBytes(text)
+	lacksUnit := strings.Contains(text, ".") && strings.Trim(text, "0123456789.") == ""
+	if err != nil || size > 1<<62 || strings.Contains(text, ",") || lacksUnit {
+		return 0, fmt.Errorf("expected a size such as 64MiB, 1.5GiB or 500MB, got %q", text)
 	}
-	return 0, fmt.Errorf("expected a size such as 64MiB, 1024KiB or 1GiB, got %q", text)
+	return Size(size), nil
 }
 
 // nearest suggests the setting a wrong name may have meant.
@@ -546,9 +534,7 @@ func oneOf(choices, got string) (string, error) {
 func Unknown(environ []string) (names []string) {
 	known := map[string]bool{"NODEDB_CONFIG": true, "NODEDB_USERNAME": true, "NODEDB_PASSWORD": true, "NODEDB_BACKUP_KEY_FILE": true}
 	for _, k := range Keys() {
-		for _, name := range k.Names() {
-			known[Key{Name: name}.Variable()] = true
-		}
+		known[k.Variable()] = true
 	}
 	for _, e := range environ {
 		name, _, _ := strings.Cut(e, "=")

@@ -67,7 +67,6 @@ type Setting struct {
 	AtStart string `json:"at_start"`
 	Live    bool   `json:"live" doc:"the setting can be changed without a restart"`
 	Help    string `json:"help"`
-	AliasOf string `json:"alias_of,omitempty" doc:"set if name is an older name of this other setting"`
 }
 
 // RunningQueries lists the queries that one node is coordinating.

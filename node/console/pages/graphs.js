@@ -60,7 +60,7 @@ export function graphs(parameters, {filter, figures, firstFigure, charts}) {
     const query = new URLSearchParams({...filter, last: `${range.last}s`});
     if (range.to) query.set('to', new Date(1000 * range.to).toISOString());
     /** @type {HistoryAnswer | Error} */
-    const answer = await ask(`v1/history?${query}`).then(withUsersEvents).then(withMemtables).catch(error => error);
+    const answer = await ask(`v1/history?${query}`).then(withUsersEvents).catch(error => error);
     if (request !== newestRequest) return;
     if (answer instanceof Error) return patch(notice, [outdated(answer)]);
     shown = {to: answer.to, step: answer.step_seconds};
@@ -140,14 +140,6 @@ function caveats({nodes, partial}) {
   return [html('span', {}, html('span', {class: 'shade'}),
     nodes.length > 1 ? 'Shaded periods lack some nodes.' : 'Shaded periods lack measurements.',
     old.length ? ` An older release, which keeps no history, runs on ${fewOf(old)}.` : '')];
-}
-
-// withMemtables is sizeOf for the series of the data's size.
-/** @param {HistoryAnswer} history */
-function withMemtables(history) {
-  const {series} = history;
-  series.data_bytes &&= series.data_bytes.map((size, i) => series.data_bytes_with_memtables?.[i] ?? size);
-  return history;
 }
 
 /** @type {(chart: Chart, history: HistoryAnswer, range: Range) => import('./timechart.js').TimeChartData} */

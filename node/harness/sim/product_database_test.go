@@ -244,10 +244,10 @@ func (r *productRun) restoreDatabase(s productStep) stepOutcome {
 	const everything = "SELECT *, stage < 'archived', name < 'a' FROM authors a LEFT JOIN books ON author = a.id"
 	addBook(1)
 	want, destination := read(everything), filepath.Join(r.folder, fmt.Sprint("press-", id))
-	_, err := r.command("backup", "--host", ip(via), "--plain", destination, appDatabase)
+	_, err := r.command("backup", "--host", ip(via), "--no-encryption", destination, appDatabase)
 	r.judge(model.Accept, "the backup of a database", err)
 	r.dropDatabase()
-	_, err = r.command("restore", "--host", ip(via), "--scratch", r.folder, destination, appDatabase)
+	_, err = r.command("restore", "--host", ip(via), "--temp-dir", r.folder, destination, appDatabase)
 	r.judge(model.Accept, "the restore of a database", err)
 	r.awaitContact()
 	if got := read(everything); !slices.Equal(got, want) {

@@ -160,8 +160,7 @@ func (p *Point) values(table string, seconds float64) map[string]float64 {
 	}
 	v := map[string]float64{
 		"requests": 0, "errors": 0, "cpu_cores": float64(p.CPUMicros) / 1e6 / seconds, "memory_bytes": float64(p.Memory),
-		"data_bytes": float64(p.Data), "commit_log_bytes": float64(p.CommitLog), "compaction_debt_bytes": float64(p.Debt),
-		"data_bytes_with_memtables": float64(p.dataWithMemtables()),
+		"data_bytes": float64(p.dataWithMemtables()), "commit_log_bytes": float64(p.CommitLog), "compaction_debt_bytes": float64(p.Debt),
 	}
 	for name, counts := range map[string]Counts[string]{"requests": p.Requests, "errors": p.Errors} {
 		for _, c := range counts {
