@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // queuedAt says that a session of the answering node waits at a host.
@@ -28,9 +27,6 @@ func (s *Service) queues() (list []queuedAt) {
 // chase collects the edges that lead away from some sessions. A session's node knows the hosts at which it waits, and
 // those know its blockers. If one of these nodes does not answer, the trail may go on anywhere, and all nodes are asked.
 func (s *Service) chase(sessions []ID) []Edge {
-	if !feature.DeadlockChase.In(s.version()) {
-		return s.edges()
-	}
 	t := trail{asked: map[vnodes.HostID]bool{}, hosts: map[ID][]vnodes.HostID{}}
 	for next := t.unasked(sessions); len(next) > 0; next = t.unasked(sessions) {
 		var answers []<-chan answer

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // deadlockAfter is how long a session waits before its node looks for a deadlock, and the pause between two looks.
@@ -68,7 +67,7 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 	// A request that has got past a lock's holder at a new host keeps that holder from claiming the lock there.
 	g := graphOf(first)
 	for _, e := range first {
-		if w := long[e.Claim]; w != nil && w.partial && e.Spreads && !g.isSoft(e) && s.locksMove() {
+		if w := long[e.Claim]; w != nil && w.partial && e.Spreads && !g.isSoft(e) {
 			w.abort(errYield)
 			delete(long, e.Claim)
 		}
@@ -82,11 +81,8 @@ func (s *Service) breakDeadlocks(_ context.Context, run *background.Run) error {
 		seen[e] = true
 	}
 	edges := slices.DeleteFunc(s.chase(waiters), func(e Edge) bool { return !seen[e] })
-	var yielding []ID
-	if feature.YieldingLocks.In(s.version()) {
-		yielding = yielders(edges, isLong)
-		edges = slices.DeleteFunc(edges, graphOf(edges).isSoft)
-	}
+	yielding := yielders(edges, isLong)
+	edges = slices.DeleteFunc(edges, graphOf(edges).isSoft)
 	for _, claim := range victims(edges, isLong) {
 		s.Stats.Deadlocks.Add(1)
 		long[claim].abort(ErrDeadlock)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAdvisoryLocksOfANodeAreLimited(t *testing.T) {
-	s := New(&coordinator.Options{}, nil, nil)
+	s := New(&coordinator.Options{}, nil)
 	r := Request{Locks: []Lock{Advisory("a")}, Lasting: true}
 	var holder *Owner
 	for i := range MaxNodeAdvisory {
@@ -31,7 +31,7 @@ func TestAdvisoryLocksOfANodeAreLimited(t *testing.T) {
 }
 
 func TestWhichLocksRaiseASessionsShares(t *testing.T) {
-	s := New(&coordinator.Options{}, nil, nil)
+	s := New(&coordinator.Options{}, nil)
 	for _, c := range []struct {
 		kind byte
 		mode Mode

@@ -40,7 +40,6 @@ type Service struct {
 	*coordinator.Options
 	Stats Stats
 
-	version func() byte            // of the cluster
 	voters  func() []vnodes.HostID // of the metadata
 	started time.Time
 	self    *vnodes.Node
@@ -67,9 +66,9 @@ type Stats struct {
 }
 
 // New returns the service of a coordinator's node. The caller must run it.
-func New(o *coordinator.Options, version func() byte, voters func() []vnodes.HostID) *Service {
+func New(o *coordinator.Options, voters func() []vnodes.HostID) *Service {
 	s := &Service{
-		Options: o, version: version, voters: voters, started: time.Now(), self: &vnodes.Node{ID: o.Self, DC: o.DC},
+		Options: o, voters: voters, started: time.Now(), self: &vnodes.Node{ID: o.Self, DC: o.DC},
 		table: newTable(), owners: map[ID]*Owner{},
 	}
 	s.history.Store(&history{})
@@ -84,9 +83,9 @@ type request struct {
 	Release []ID          `msgpack:",omitempty"`
 	Renew   []ID          `msgpack:",omitempty"`
 	Edges   bool          `msgpack:",omitempty"`
-	// Copies are row locks that their owners hold already. They require feature.MovingLocks, as For does.
+	// Copies are row locks that their owners hold already.
 	Copies []claimRequest `msgpack:",omitempty"`
-	// Statuses asks for the host's locks. Older releases take it for an empty renewal.
+	// Statuses asks for the host's locks.
 	Statuses bool `msgpack:",omitempty"`
 	// For names the host to which the receiver relays the request.
 	For *vnodes.HostID `msgpack:",omitempty"`
@@ -97,11 +96,11 @@ type answer struct {
 	Claim   claimAnswer
 	Unknown []ID   `msgpack:",omitempty"`
 	Edges   []Edge `msgpack:",omitempty"`
-	// Queues comes with Edges, from protocol version 17 on.
+	// Queues comes with Edges.
 	Queues []queuedAt `msgpack:",omitempty"`
 	// Statuses answers the request of that name.
 	Statuses []Status `msgpack:",omitempty"`
-	// JustStarted says that the host has run for less than a lease. Older releases neither send nor read it.
+	// JustStarted says that the host has run for less than a lease.
 	JustStarted bool `msgpack:",omitempty"`
 	// Unsettled says that the host has just started or is about to stop, so its grant alone does not lock a row.
 	Unsettled bool `msgpack:",omitempty"`
@@ -148,9 +147,6 @@ func (s *Service) serve(r *request, reply func(answer)) {
 // hostsOf returns the nodes that keep a strong table lock or an advisory lock, in the order in which they are asked, and
 // how many of them must have it.
 func (s *Service) hostsOf(l Lock, mode Mode) (hosts []*vnodes.Node, required int) {
-	if s.version() < rpc.VerbLocks.Since() && mode.sole() {
-		return []*vnodes.Node{s.self}, 0
-	}
 	return s.hostsAmong(s.Cluster.View().Ring.Nodes(), l, mode)
 }
 

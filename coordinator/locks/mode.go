@@ -48,8 +48,6 @@ const (
 	Update = AccessExclusive
 )
 
-var formerModes = map[Mode]Mode{KeyShare: Share, KeyChange: Atomic, Update: NoKeyUpdate}
-
 var modeNames = [modes]string{
 	"access share", "row share", "row exclusive", "share update exclusive", "share", "share row exclusive", "exclusive",
 	"access exclusive", "read", "schema change", "single write", "sole writer", "key share", "key change",

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -47,8 +46,6 @@ func (s *Service) appendViews(views []*view.View, renewals int) []*view.View {
 	return views
 }
 
-func (s *Service) locksMove() bool { return feature.MovingLocks.In(s.version()) }
-
 func (s *Service) unsettled() bool {
 	return s.leaving.Load() || s.history.Load()[settleRenewals-1] == nil
 }
@@ -61,7 +58,7 @@ func (s *Service) Leave(ctx context.Context) {
 	defer cancel()
 	for _, c := range s.table.guests(s.Self) {
 		for s.table.has(c) {
-			if !s.locksMove() || clock.Sleep(ctx, renewEvery/50) != nil {
+			if clock.Sleep(ctx, renewEvery/50) != nil {
 				return
 			}
 		}
@@ -72,7 +69,7 @@ func (s *Service) Leave(ctx context.Context) {
 func (s *Service) formerHosts(l Lock, mode Mode, renewals int) (sets [][]*vnodes.Node) {
 	views := s.appendViews(make([]*view.View, 0, settleRenewals+1), renewals)
 	for i, v := range views[1:] {
-		if v.Ring != views[i].Ring && s.locksMove() {
+		if v.Ring != views[i].Ring {
 			if hosts, required := s.hostsAmong(v.Ring.Nodes(), l, mode); required > 0 && hosts != nil {
 				sets = append(sets, hosts)
 			}
@@ -200,7 +197,7 @@ func (s *Service) keeperState() keeperState {
 
 // appendCopies adds claims for the keepers that lack this owner's rows. The caller must send them.
 func (o *Owner) appendCopies(copies []rowCopy) []rowCopy {
-	if !o.s.locksMove() || o.s.Cluster.Unhealthy(o.s.Self) || len(o.s.Cluster.View().Ring.Nodes()) == 1 {
+	if o.s.Cluster.Unhealthy(o.s.Self) || len(o.s.Cluster.View().Ring.Nodes()) == 1 {
 		return copies
 	}
 	o.mu.Lock()

@@ -84,7 +84,7 @@ func (w *world) start(id byte) {
 	link := testLink{w: w, from: id}
 	o := &coordinator.Options{Self: vnodes.HostID{id}, Cluster: w, Transport: link, Incarnation: w.random.Uint64()}
 	o.Links.Network = link
-	s := New(o, func() byte { return rpc.Version }, func() []vnodes.HostID { return nil })
+	s := New(o, func() []vnodes.HostID { return nil })
 	ctx, cancel := context.WithCancel(w.t.Context())
 	w.nodes[id].Store(s)
 	w.stops[id] = func() { w.nodes[id].Store(nil); cancel() }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -132,9 +131,6 @@ func (o *Owner) Service() *Service { return o.s }
 // Acquire takes locks. With SkipLocked it returns the places of those that others hold. After an error it has taken none
 // of the rows.
 func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err error) {
-	if former, ok := formerModes[r.Mode]; ok && len(r.Locks) > 0 && r.Locks[0].table != nil && !feature.RowLockModes.In(o.s.version()) {
-		r.Mode = former
-	}
 	wanted := o.appendMissing(make([]int, 0, fewLocks), &r)
 	if len(wanted) == 0 {
 		return nil, nil
@@ -160,7 +156,6 @@ func (o *Owner) Acquire(ctx context.Context, r Request) (skipped []int, err erro
 }
 
 // AwaitWriters waits for the transactions that are writing a table now. Later writers neither wait nor are waited for.
-// It requires feature.OnlineBuilds.
 func (o *Owner) AwaitWriters(ctx context.Context, t *schema.Table, timeout time.Duration) error {
 	defer o.ReleaseAfter(o.Mark())
 	_, err := o.Acquire(ctx, Request{Locks: []Lock{Table(t)}, Mode: SoleWriter, Policy: outwait, Timeout: timeout})
@@ -244,15 +239,6 @@ func (o *Owner) finish(g *grant, names []string, err error) error {
 // that it has no claim on the others until that wait is over.
 func (o *Owner) acquireOne(ctx context.Context, r Request, l Lock) error {
 	var first vnodes.HostID
-	if r.Mode.sole() && r.Policy == Wait && !feature.YieldingLocks.In(o.s.version()) {
-		// No waiter yields, so a session that waited with its weak locks would deadlock. COMMIT validates its writes.
-		attempt := r
-		attempt.Policy = NoWait
-		if err := o.acquireFrom(ctx, &attempt, l, first); !errors.Is(err, ErrTaken) {
-			return err
-		}
-		o.releaseIf(func(g *grant) bool { return g.mode <= RowExclusive && g.is(l, g.mode, false) })
-	}
 	for range maxYields {
 		err := o.acquireFrom(ctx, &r, l, first)
 		for errors.Is(err, errTooSoon) { // meanwhile a holder claims the lock again, or its lease ends

@@ -11,7 +11,7 @@ import (
 
 func TestALocalLockIsACall(t *testing.T) {
 	const mostAllocations = 3 // the grant, the claim and the queue
-	s := New(&coordinator.Options{}, nil, nil)
+	s := New(&coordinator.Options{}, nil)
 	o, ctx := s.NewOwner(1), t.Context()
 	r := Request{Locks: []Lock{Table(&schema.Table{})}, Mode: RowExclusive, Timeout: time.Nanosecond}
 	got := testing.AllocsPerRun(100, func() {

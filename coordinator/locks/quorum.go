@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // errTooSoon says that a majority rests on hosts that may have forgotten the holder, or may not know it yet.
@@ -43,11 +42,6 @@ func votersAmong(nodes []*vnodes.Node, ids []vnodes.HostID, isAwaited func(*vnod
 		return voters
 	}
 	return awaited
-}
-
-// requiresHosts reports whether a lock requires a majority of its hosts, given the result of votersOf.
-func (s *Service) requiresHosts(voters []*vnodes.Node) bool {
-	return voters == nil || !feature.VoterLocks.In(s.version())
 }
 
 // union returns a new list of some hosts and further ones, each once.
@@ -96,7 +90,10 @@ func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node, form
 		}
 	}
 	suffice := func(some []*vnodes.Node) bool {
-		return (voters == nil || isMajority(some, voters)) && (!o.s.requiresHosts(voters) || isMajority(some, hosts))
+		if voters != nil {
+			return isMajority(some, voters)
+		}
+		return isMajority(some, hosts)
 	}
 	// If all nodes have granted the lock, those include the node of any holder, which cannot have forgotten it.
 	lacks := func(n *vnodes.Node) bool { return !vnodes.Includes(granted, n.ID) }
@@ -109,7 +106,7 @@ func (o *Owner) checkQuorum(g *grant, l Lock, hosts, voters []*vnodes.Node, form
 		return ErrNoQuorum
 	case l.name[0] == kindAdvisory && !byAll && !suffice(remembering):
 		return errTooSoon
-	case !byAll && o.s.requiresHosts(voters) && slices.ContainsFunc(former, mayHaveHolder):
+	case !byAll && voters == nil && slices.ContainsFunc(former, mayHaveHolder):
 		return errTooSoon
 	}
 	return nil
@@ -144,7 +141,7 @@ func (o *Owner) isLost(g *grant) bool {
 	}
 	g.safeAt = max(g.safeAt, safe) // new voters get the lock at the next renewal
 	g.lapsed = g.lapsed || expired(g.safeAt)
-	return g.lapsed || o.s.requiresHosts(voters) && expired(byHosts)
+	return g.lapsed || voters == nil && expired(byHosts)
 }
 
 // Check returns ErrLost if another session may have got a table lock or an advisory lock of this one. The owner then

@@ -30,7 +30,7 @@ func (o *Owner) acquireRows(ctx context.Context, r *Request, wanted []int) (skip
 			skipped, wanted = append(skipped, refused...), without(wanted, refused)
 			names, refused = r.appendNames(nil, wanted), nil
 		}
-		if err == nil && o.s.locksMove() {
+		if err == nil {
 			refused, err = o.claimAtKeepers(ctx, g, r, o.unsettledRows(g, r, wanted), yields < maxYields)
 		}
 		g.tables, g.everywhere = g.oneTable[:0], r.Everywhere

@@ -43,7 +43,7 @@ func (s *Service) send(to *vnodes.Node, r *request, done func(answer)) {
 // routeTo returns the node that is sent a host's requests: the host itself, or else a relay, if possible a near one.
 func (s *Service) routeTo(host *vnodes.Node) *vnodes.Node {
 	isLinked := func(n *vnodes.Node) bool { return s.Reachable(n.ID) && !failedWithin(&s.unlinked, n.ID, Lease) }
-	if isLinked(host) || !s.locksMove() || !s.Cluster.Alive(host.ID) {
+	if isLinked(host) || !s.Cluster.Alive(host.ID) {
 		return host
 	}
 	via := host
@@ -135,12 +135,12 @@ func (s *Service) askAll(r *request) (all []answer) {
 	return all
 }
 
-// usable reports whether a node can be asked. Older releases host no locks.
+// usable reports whether a node can be asked.
 func (s *Service) usable(n *vnodes.Node) bool {
 	if n.ID == s.Self {
 		return true
 	}
-	return s.version() >= rpc.VerbLocks.Since() && !failedWithin(&s.silent, n.ID, Lease) && s.Reachable(s.routeTo(n).ID)
+	return !failedWithin(&s.silent, n.ID, Lease) && s.Reachable(s.routeTo(n).ID)
 }
 
 // probe sends an empty renewal to the silent hosts that seem to be up, so that no session has to wait for them again.
