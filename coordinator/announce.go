@@ -17,8 +17,6 @@ import (
 
 // Announcer tells nodes that tables have deferred writes.
 type Announcer interface {
-	// Required reports whether purging may go on without some members.
-	Required() bool
 	// LeastGrace is the grace period of a table whose gc_grace_seconds is shorter.
 	LeastGrace() time.Duration
 	// Announce calls done with nil once a node has recorded the tables durably, and this node has applied the metadata
@@ -91,7 +89,7 @@ func (*unannouncedError) Error() string { return "the table's deferred writes ar
 // checkAnnounced returns an *unannouncedError if a planned attempt has deferred writes that purging may not know of.
 func (op *writeOp) checkAnnounced() error {
 	c, logged := op.c, op.r.logged() && op.attempt == 1
-	if !logged && op.level() != consistency.Any || c.Announcer == nil || !c.Announcer.Required() {
+	if !logged && op.level() != consistency.Any || c.Announcer == nil {
 		return nil
 	}
 	var missing []audience

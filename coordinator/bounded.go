@@ -3,7 +3,6 @@ package coordinator
 import (
 	"time"
 
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
@@ -18,7 +17,7 @@ func PageTime(left time.Duration) time.Duration { return max(left/8, time.Millis
 func (op *readOp) bound() {
 	s := &op.spec
 	switch {
-	case s.OneRow() || s.Nearest != nil || !feature.BoundedPages.In(op.view.Version):
+	case s.OneRow() || s.Nearest != nil:
 	case s.Key == nil || s.Among != nil: // it may be one of many reads with the same deadline
 		s.ReadLimit, s.TimeLimit = pageReadBytes, PageTime(time.Until(op.until))
 	case op.r.LiveOnly && !op.r.Level.IsSerial():

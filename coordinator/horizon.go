@@ -71,8 +71,8 @@ func (e *closedError) Error() string {
 
 // refusal is what the client hears when the table could not be reopened. Drivers retry an Overloaded error.
 func (e *closedError) refusal(why error) error {
-	return &Overloaded{What: fmt.Sprintf("%v and could not be reopened for it. Nothing was written; retry when a majority of the metadata voters is up "+
-		"and all nodes run this release. The cause: %v", e, why)}
+	return &Overloaded{What: fmt.Sprintf("%v and could not be reopened for it. Nothing was written; retry when a majority of the metadata voters is up. "+
+		"The cause: %v", e, why)}
 }
 
 // admitTimestamp returns the row.Mutation.Admitted of a client's write, or a *closedError. tokens is one token, or

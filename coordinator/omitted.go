@@ -1,9 +1,7 @@
 package coordinator
 
 import (
-	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -17,25 +15,24 @@ var (
 )
 
 // omitDead lets the replicas omit dead entries and elements of collections, if the caller doesn't need them.
-func (r *ReadRequest) omitDead(v *view.View, spec *storeapi.ReadSpec) {
-	spec.Clip, spec.Elements = r.clips(v), r.wantedElements(v)
-	understood := feature.OmitDead.In(v.Version)
-	if r.LiveOnly && understood && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
+func (r *ReadRequest) omitDead(spec *storeapi.ReadSpec) {
+	spec.Clip, spec.Elements = r.clips(), r.wantedElements()
+	if r.LiveOnly && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
 		spec.OmitDead = storeapi.AllDead
 	}
 }
 
 // clips reports whether replicas are to leave out the range tombstones that a page doesn't overlap. Unlike omitting, it
 // also applies to single rows, and to all rounds after a digest mismatch.
-func (r *ReadRequest) clips(v *view.View) bool {
-	return r.LiveOnly && feature.OmitDead.In(v.Version) && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
+func (r *ReadRequest) clips() bool {
+	return r.LiveOnly && len(r.Table.Clustering) > 0 && r.Table.Series == nil &&
 		r.Spec.CanClip() && fault.ClippedHeaders.Take()
 }
 
 // wantedElements returns storeapi.ReadSpec.Elements for a plain read of one partition, and nil for any other.
-func (r *ReadRequest) wantedElements(v *view.View) []row.Elements {
+func (r *ReadRequest) wantedElements() []row.Elements {
 	if r.Elements == nil || r.Spec.Key == nil || r.Spec.Match != nil || r.Spec.Nearest != nil || r.Snapshot != nil ||
-		r.Level.IsSerial() || r.settled || r.inRound || !feature.ElementReads.In(v.Version) {
+		r.Level.IsSerial() || r.settled || r.inRound {
 		return nil
 	}
 	return r.Elements

@@ -43,7 +43,7 @@ func (c *Coordinator) readHere(ctx context.Context, r *ReadRequest) (page []byte
 	if !c.isOnlyReplica(v, r, level, &m.Spec) || !fault.OwnRead.Take() {
 		return nil, false
 	}
-	r.omitDead(v, &m.Spec)
+	r.omitDead(&m.Spec)
 	m.Ring, m.Room, m.Serial = v.Ring.Epoch(), r.Room, level.IsSerial() && r.Spec.Key != nil
 	if !m.Serial && r.Snapshot == nil {
 		page, ok = c.Local.ReadNow(sched.From(ctx).Tag().Class, m.Ring, &m.Spec, nil)

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -167,7 +166,7 @@ func (b *partitionReads) lookUp(places []int) {
 		run := &scanRun{request: r}
 		run.request.run, runs, remote = run, append(runs, run), append(remote, i)
 	}
-	if len(runs) < 2 || !feature.BundledKeys.In(c.Cluster.View().Version) {
+	if len(runs) < 2 {
 		return
 	}
 	round := &scanRound{c: c}

@@ -25,7 +25,7 @@ func (c *Coordinator) ReadNow(r *ReadRequest, buf []byte) (page []byte, ok bool)
 	if r.Level != consistency.One && view.Absences.Owed(r.Spec.Storage, row.OnlyToken(r.Spec.Token)) {
 		return nil, false // Read applies CheckOwed
 	}
-	r.Spec.Clip = r.clips(view) // in place, because a copy of the spec would be allocated
+	r.Spec.Clip = r.clips() // in place, because a copy of the spec would be allocated
 	page, ok = c.Local.ReadNow(sched.Short, view.Ring.Epoch(), &r.Spec, buf)
 	if r.Spec.Clip = false; ok {
 		c.Hot.Note(r.Spec.Storage, r.Spec.Key, pressure.Requests{Reads: 1})

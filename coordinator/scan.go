@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -36,8 +35,6 @@ var (
 	// maxScanRounds bounds the round trips of one page, and maxRoundRuns the runs of each.
 	maxScanRounds = sizes.Vary("coordinator.maxScanRounds", 64, 3)
 	maxRoundRuns  = sizes.Vary("coordinator.maxRoundRuns", 4096, 3)
-	// maxUnbundledRuns replaces maxRoundRuns for searches while the cluster lacks feature.BundledScans.
-	maxUnbundledRuns = sizes.Vary("coordinator.maxUnbundledRuns", 8, 2)
 )
 
 // scan reads one page of a token range that has several runs, which are stretches with the same replicas. The first
@@ -238,9 +235,9 @@ func (s *scan) growth() float64 {
 }
 
 // nextRuns returns the runs of the next round: at least one, and as many as probably fit into the page.
-func (s *scan) nextRuns(most int, memory *budget.Account) (runs []*scanRun, width float64) {
+func (s *scan) nextRuns(memory *budget.Account) (runs []*scanRun, width float64) {
 	wanted := s.covered * s.growth()
-	for at := s.stop; at != nil && len(runs) < most; {
+	for at := s.stop; at != nil && len(runs) < maxRoundRuns; {
 		run := s.laterRun(at)
 		if runs != nil && (width+run.width > wanted || memory.Charge(runMemory) != nil) {
 			break
@@ -255,14 +252,8 @@ func (s *scan) readRound(patience context.Context) (more bool, err error) {
 	var memory budget.Account
 	memory.Init(s.c.Memory)
 	defer memory.Close()
-	most, bundles := 1, feature.BundledScans.In(s.c.Cluster.View().Version)
-	if bundles {
-		most = maxRoundRuns
-	} else if s.r.Spec.Match != nil || s.r.Spec.Nearest != nil {
-		most = maxUnbundledRuns
-	}
-	runs, width := s.nextRuns(most, &memory)
-	if bundles && len(runs) > 1 && fault.ScanRounds.Take() {
+	runs, width := s.nextRuns(&memory)
+	if len(runs) > 1 && fault.ScanRounds.Take() {
 		defer s.startRound(runs, width).end()
 	} else {
 		for _, run := range runs {

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
@@ -62,8 +61,7 @@ func (s *scan) startRound(runs []*scanRun, width float64) *scanRound {
 // caller has to read those parts alone whose pages are nil, such as the parts whose replicas differ or fail.
 func (c *Coordinator) ReadViewParts(ctx context.Context, parts []ReadRequest, until time.Time) [][]byte {
 	pages, v := make([][]byte, len(parts)), c.Cluster.View()
-	if len(parts) <= len(v.Ring.Nodes()) || parts[0].Level.IsSerial() || !feature.BundledScans.In(v.Version) ||
-		!fault.ScanRounds.Take() {
+	if len(parts) <= len(v.Ring.Nodes()) || parts[0].Level.IsSerial() || !fault.ScanRounds.Take() {
 		return pages
 	}
 	runs := make([]*scanRun, len(parts))

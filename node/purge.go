@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -48,7 +47,7 @@ func (c *cluster) reopen(table row.StorageID, tokens vnodes.Range, done func(err
 		ctx, cancel := context.WithTimeout(context.Background(), reopenTimeout)
 		defer cancel()
 		e := &metalog.Entry{Kind: metalog.EntryReopen, Table: table}
-		if tokens != row.AllTokens && feature.HorizonSpans.In(c.protocolVersion()) {
+		if tokens != row.AllTokens {
 			e.Kind, e.Token = metalog.EntryReopenToken, tokens.End
 		}
 		st, _, err := c.log.Propose(ctx, e)
@@ -62,8 +61,6 @@ func (c *cluster) reopen(table row.StorageID, tokens vnodes.Range, done func(err
 
 // announcer is the node as coordinator.Announcer.
 type announcer struct{ n *instance }
-
-func (a announcer) Required() bool { return feature.HorizonSpans.In(a.n.cluster.protocolVersion()) }
 
 func (a announcer) LeastGrace() time.Duration { return a.n.purger.Load().Interval }
 

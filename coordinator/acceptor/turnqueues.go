@@ -81,8 +81,7 @@ func (l *turnQueues) handle(in *rpc.Inbound) {
 	})
 }
 
-// begin notes a turn, which ends by itself after a while. An older release may give two turns one id, and a message
-// may arrive twice: those turns end together.
+// begin notes a turn, which ends by itself after a while. A message may arrive twice: its turns end together.
 func (l *turnQueues) begin(id turnID, leave func(), weight int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

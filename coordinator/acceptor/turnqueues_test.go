@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 )
 
-// Older releases take a turn's id from their clock, which repeats itself while it is not trusted.
 func TestTurnsWithOneIDAllEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &turnQueues{}

@@ -28,7 +28,7 @@ const (
 	stepDelete                 // delete IDs from the outbox
 	stepCopy                   // return the outbox after Watermark, to a node that takes a range over
 	stepClock                  // report the clock
-	stepWatch                  // send Watcher a notice once the watermark is above Watermark (idle.go); earlier releases refuse it
+	stepWatch                  // send Watcher a notice once the watermark is above Watermark (idle.go)
 	stepRisen                  // that notice
 )
 

@@ -210,7 +210,7 @@ func (m *ReadMessage) encodeUnbounded(e *encoder) {
 		e.later(m)
 		return
 	}
-	if s.Count || m.Serial || s.Match != nil { // left out where it isn't so, as older nodes do
+	if s.Count || m.Serial || s.Match != nil { // left out where it isn't so
 		e.bool(s.Count)
 	}
 	if m.Serial || s.Match != nil {
@@ -222,7 +222,7 @@ func (m *ReadMessage) encodeUnbounded(e *encoder) {
 	}
 }
 
-// later ends a read of a view, by a range of terms, or of the nearest vectors. Who doesn't know the last two sees an index that it lacks, and answers with all rows.
+// later ends a read of a view, by a range of terms, or of the nearest vectors.
 func (e *encoder) later(m *ReadMessage) {
 	s := &m.Spec
 	e.bool(s.Count)
@@ -247,10 +247,10 @@ func (e *encoder) later(m *ReadMessage) {
 		e.uint(uint64(n.Measure))
 		e.bytes(n.Vector)
 		e.uint(uint64(n.Rows))
-		if n.Approximate { // older nodes ignore it, and search exactly
+		if n.Approximate {
 			e.bool(true)
 		}
-	} else if s.Samples != 0 { // from protocol version 16 on
+	} else if s.Samples != 0 {
 		e.keys(s.Keys)
 		e.uint(uint64(s.Samples))
 	} else if s.Keys != nil {

@@ -78,7 +78,7 @@ type PrepareReply struct {
 	Marker    MarkerState
 	Epoch     uint64   // the replica's metadata epoch, if a marker was asked for
 	More      [][]byte // the pages of PrepareMessage.More
-	// LeastClass is the lowest class of writes that the replica's disk has room for. Releases before 0.8.0 ignore it.
+	// LeastClass is the lowest class of writes that the replica's disk has room for.
 	LeastClass storeapi.WriteClass
 }
 
@@ -143,9 +143,7 @@ func DecodePrepare(body []byte) (*PrepareMessage, error) {
 	defer d.release()
 	m := &PrepareMessage{Ballot: d.ballot(), Whole: d.bool()}
 	inner := d.bytes()
-	if d.err == nil && d.r.Len() > 0 { // an older release doesn't ask
-		m.Lost = d.ballot()
-	}
+	m.Lost = d.ballot()
 	if d.err == nil && d.r.Len() > 0 {
 		m.Asks = d.ballot()
 		for n := d.array(); n > 0 && d.err == nil; n-- {
@@ -207,9 +205,7 @@ func DecodePrepareReply(body []byte) (*PrepareReply, error) {
 		r.Recent = append(r.Recent, d.ballot())
 	}
 	r.Accepted, r.Value, r.Page = d.ballot(), d.bytes(), d.bytes()
-	if d.err == nil && d.r.Len() > 0 { // an older release doesn't tell
-		r.Unsettled = d.bool()
-	}
+	r.Unsettled = d.bool()
 	if d.err == nil && d.r.Len() > 0 {
 		r.Marker, r.Epoch = MarkerState(d.uint()), d.uint()
 		for n := d.array(); n > 0 && d.err == nil; n-- {

@@ -15,8 +15,8 @@ import (
 //	reply    a ReadReply; with ranges, its page is [version, [ReadReply, …]], for the first so many of them
 const scanReadVersion = 4
 
-// keysReadVersion takes its place in a read of several partitions, which requires feature.BundledKeys. Each range is
-// then followed by: token, key, [start, end, …].
+// keysReadVersion takes its place in a read of several partitions. Each range is then followed by:
+// token, key, [start, end, …].
 const keysReadVersion = 6
 
 // PatienceForKeys returns how long so many partitions may take that are read one after the other. Beyond it the reads

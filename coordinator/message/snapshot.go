@@ -78,7 +78,7 @@ func DecodeSnapshot(body []byte) (*SnapshotMessage, error) {
 }
 
 // snapshotReadVersion begins the body of a VerbRead at a snapshot: [version, node, number, the bytes of the ordinary
-// body]. An older release refuses it, and so never answers with the present.
+// body].
 const snapshotReadVersion = 2
 
 func (m *ReadMessage) encodeAtSnapshot(e *encoder) {

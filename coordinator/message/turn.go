@@ -16,8 +16,8 @@ type TurnMessage struct {
 	Storage row.StorageID
 	Key     []byte
 	Age     time.Duration // of the request
-	Weight  int           // of its round; older releases ignore it
-	IfFree  bool          // a turn that the sender had to wait for ends at once; older releases ignore it
+	Weight  int           // of its round
+	IfFree  bool          // a turn that the sender had to wait for ends at once
 }
 
 // Encode passes the message's bytes to use.

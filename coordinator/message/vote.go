@@ -14,7 +14,7 @@ import (
 //
 //	| version 1 | id 24 | epoch 8 | participants 2 | for each: storage 4 | token 8 | key length 2 | key |   (big-endian)
 //
-// Version 2 has Of, in 2 bytes, after the epoch. It requires protocol version 16.
+// Version 2 has Of, in 2 bytes, after the epoch.
 type Vote struct {
 	ID paxos.Ballot
 	// Epoch is the coordinator's. A node at that epoch or later which lacks a participant's table knows that it is

@@ -19,7 +19,7 @@ func (r *Replica) noteWrite(m *message.WriteMessage) {
 // refuses them, until their queue is closed.
 func (w *writer) runBackground(ctx context.Context, s *sched.Scheduler, queue <-chan queued) {
 	for q := range queue {
-		tag := sched.Tag{Class: sched.Maintenance, Owner: "hint_delivery"} // older releases send no tag
+		tag := sched.Tag{Class: sched.Maintenance, Owner: "hint_delivery"}
 		if q.m != nil && q.m.Tag.Class == sched.Maintenance {
 			tag = q.m.Tag
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -53,7 +52,6 @@ func (b *scanBed) liveRows(level consistency.Level, spec storeapi.ReadSpec) (all
 
 func TestReplicasThatStopAtDifferentPlaces(t *testing.T) {
 	scanBubble(t, 3, true, func(t *testing.T, b *scanBed) {
-		b.nodes[0].view.Version = feature.BoundedPages.Since()
 		for c := range byte(240) {
 			m := deletion("k", c, 1)
 			switch c % 6 {

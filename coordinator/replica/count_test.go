@@ -210,7 +210,7 @@ func TestAnotherLeaderIsAskedWhereOneRefuses(t *testing.T) {
 			for _, m := range c.nodes {
 				if m.id == n.ID {
 					m.handlers[rpc.VerbCount] = func(in *rpc.Inbound) {
-						in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNoHandler, Message: "an older release"})
+						in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeNoHandler, Message: "the node is starting"})
 					}
 				}
 			}

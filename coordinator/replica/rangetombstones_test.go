@@ -10,7 +10,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -25,9 +24,8 @@ type mailbox struct {
 	pageBytes int
 }
 
-func withMailbox(t *testing.T, version byte, test func(b *mailbox)) {
+func withMailbox(t *testing.T, test func(b *mailbox)) {
 	bubble(t, 2, 2, func(_ *testing.T, c *testCluster) {
-		c.nodes[0].view.Version = version // the nodes share their view
 		b := &mailbox{testCluster: c, engines: c.keepOnDisk()}
 		defer func() {
 			c.settle()
@@ -176,8 +174,8 @@ func TestReadsCostTheSameAfterManyRangeDeletions(t *testing.T) {
 	testscale.RequireCIOrRace(t)
 	var few, many map[string]float64
 	n := testscale.Count(20, 50, 1000) * 1000
-	withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) { few = b.costs(1000) })
-	withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) { many = b.costs(n) })
+	withMailbox(t, func(b *mailbox) { few = b.costs(1000) })
+	withMailbox(t, func(b *mailbox) { many = b.costs(n) })
 	for name, cost := range many {
 		report := t.Logf
 		if cost > 2*few[name] {
@@ -226,8 +224,8 @@ func TestHeadOfAQueueConsumedByRangeDeletions(t *testing.T) {
 	for i := range 4 {
 		reverse, cumulative, n := i&1 != 0, i&2 != 0, testscale.Count(10_000, 10_000, 1_000_000)
 		var few, many float64
-		withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) { few = b.headCost(1000, reverse, cumulative) })
-		withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) { many = b.headCost(n, reverse, cumulative) })
+		withMailbox(t, func(b *mailbox) { few = b.headCost(1000, reverse, cumulative) })
+		withMailbox(t, func(b *mailbox) { many = b.headCost(n, reverse, cumulative) })
 		t.Logf("reverse %v, cumulative %v: %.0f entries after 1000, %.0f after %d", reverse, cumulative, few, many, n)
 		if many > 2*few {
 			t.Fail()
@@ -238,7 +236,7 @@ func TestHeadOfAQueueConsumedByRangeDeletions(t *testing.T) {
 // One replica has a range tombstone among many, and no row under it. A read must repair the other replica all the same,
 // or a third replica's row could come back.
 func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
-	withMailbox(t, feature.OmitDead.Since(), func(b *mailbox) {
+	withMailbox(t, func(b *mailbox) {
 		for i := range 300 {
 			b.store(b.engines, deletedMail(10*i, 10*i+1, 2))
 		}
@@ -252,14 +250,12 @@ func TestReadRepairOfOmittedRangeTombstones(t *testing.T) {
 	})
 }
 
-func TestHeadersStayWholeDuringAnUpgrade(t *testing.T) {
-	for _, version := range []byte{feature.OmitDead.Since() - 1, feature.OmitDead.Since()} {
-		withMailbox(t, version, func(b *mailbox) {
-			b.store(b.engines, deletedMail(1, 2, 2))
-			b.want(consistency.Quorum, oneMail(5))
-			if whole := b.pageBytes > len(deletedMail(1, 2, 2).Header); whole != (!feature.OmitDead.In(version)) {
-				b.t.Errorf("cluster version %d: the page has %d bytes", version, b.pageBytes)
-			}
-		})
-	}
+func TestPagesOmitRangeTombstonesOfOtherRows(t *testing.T) {
+	withMailbox(t, func(b *mailbox) {
+		b.store(b.engines, deletedMail(1, 2, 2))
+		b.want(consistency.Quorum, oneMail(5))
+		if b.pageBytes > len(deletedMail(1, 2, 2).Header) {
+			b.t.Errorf("the page has %d bytes", b.pageBytes)
+		}
+	})
 }

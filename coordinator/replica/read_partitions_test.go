@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -27,10 +26,6 @@ func TestManyPartitionsCostARequestForEachNode(t *testing.T) {
 			reads = append(reads, coordinator.ReadRequest{Level: consistency.All, Table: b.table, Spec: spec})
 		}
 		c := b.nodes[0].coordinator
-		if c.ReadPartitions(t.Context(), reads)[0] != nil {
-			t.Error("the reads are bundled before all nodes understand that")
-		}
-		b.nodes[0].view.Version = feature.BundledKeys.Since()
 		pages := c.ReadPartitions(t.Context(), reads)
 		b.settle()
 		for i := range b.nodes {

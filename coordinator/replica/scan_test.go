@@ -10,12 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -52,7 +50,6 @@ func scanBubble(t *testing.T, size int, onDisk bool, f func(*testing.T, *scanBed
 			slices.Sort(nodes[i].Tokens)
 		}
 		b := &scanBed{testCluster: clusterOf(t, nodes, catalogOf(t, 3))}
-		b.nodes[0].view.Version = feature.BundledScans.Since() // the nodes share their view
 		var engines []*storage.Engine
 		if onDisk {
 			engines = b.keepOnDisk()
@@ -193,28 +190,6 @@ func TestScansOfReplicasThatDiffer(t *testing.T) {
 					t.Fatalf("step %d, %s: %d rows (%v), want %d", step, level, len(got), err, len(want))
 				}
 			}
-		}
-	})
-}
-
-func TestScansSendOlderReleasesWhatTheyKnow(t *testing.T) {
-	scanBubble(t, 6, false, func(t *testing.T, b *scanBed) {
-		b.nodes[0].view.Version = feature.BundledScans.Since() - 1
-		for _, n := range b.nodes {
-			n.handlers[rpc.VerbRead] = func(in *rpc.Inbound) {
-				if in.Body[0] != 1 {
-					t.Errorf("a read has the version %d", in.Body[0])
-				}
-				n.replica.handleRead(in)
-			}
-		}
-		b.store(mutation("k", 0, "v", 1), -1)
-		r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: b.table, Reduction: []byte{1}}
-		r.Spec = storeapi.ReadSpec{Storage: testStorage, Range: allTokens}
-		r.Spec.Match = &storeapi.Match{Index: valueIndex.ID, Value: []byte("v")}
-		page, err := coordinator.ReadAndWait(t.Context(), b.nodes[0].coordinator.Read, r)
-		if rows, stop, _ := rowsOf(t, page); err != nil || len(rows) != 1 || stop != nil {
-			t.Errorf("%v up to %v (%v), want the only row", rows, stop, err)
 		}
 	})
 }

@@ -32,7 +32,6 @@ const (
 //
 // Unhealthy nodes are not waited for if the others have a quorum of every range. The scan must not count them then, so
 // it has to use the returned context.
-// REQUIRES: the cluster version covers rpc.VerbOpenWrites.
 func (c *Coordinator) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error) {
 	spared := c.dispensable(tables)
 	return coordinator.WithoutReplicas(ctx, spared), c.awaitOpenWrites(ctx, tables, spared)

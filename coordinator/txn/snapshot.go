@@ -62,7 +62,6 @@ type Snapshot struct {
 // TakeSnapshot returns a snapshot that has every transaction that was acknowledged before the call. The caller must
 // release it. It lacks the ranges of which no quorum answers in time. The only errors are those of ctx, of Pinned,
 // of checkPublishing and of followForSnapshot.
-// REQUIRES: the cluster version covers rpc.VerbSnapshot.
 func (c *Coordinator) TakeSnapshot(ctx context.Context, r SnapshotRequest) (*Snapshot, error) {
 	if r.Pinned != nil || len(r.Partitions) > 0 || len(c.Cluster.View().Ring.Nodes()) == 1 {
 		return c.takeOwnSnapshot(ctx, r)

@@ -58,7 +58,7 @@ type Request struct {
 	// that led to such an error are not validated. Stale checks within the datacenter whether the caller's reads still
 	// hold. It is called after a wait for other transactions across datacenters, and its error ends the transaction.
 	Stale func(context.Context) error
-	// Large allows message.MaxLargeParticipants. It requires protocol version 16.
+	// Large allows message.MaxLargeParticipants.
 	Large bool
 	// Draft, if set, says that the caller is committing this draft. The transaction passes the rows that the draft has
 	// reserved, and does not wait for those of another draft, which might be waiting too.
@@ -85,7 +85,6 @@ type Transaction struct {
 
 // Transact runs a transaction, and retries it after conflicts. If OutcomeUnknown is true of its error, all or none of
 // the writes take effect. After any other error nothing was written.
-// REQUIRES: the cluster version covers rpc.VerbMarkers.
 func (c *Coordinator) Transact(ctx context.Context, r *Request) error {
 	patience := reservedPatience
 	if r.Draft != "" {

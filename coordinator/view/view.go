@@ -23,7 +23,6 @@ type View struct {
 	Catalog  *schema.Catalog
 	Horizons row.Horizons
 	Absences row.Absences
-	Version  byte                           // the cluster version
 	places   map[string]*vnodes.Placement   // by keyspace
 	ordered  map[[16]byte]*vnodes.Placement // by table id
 
