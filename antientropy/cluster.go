@@ -3,7 +3,6 @@ package antientropy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -23,9 +22,9 @@ const (
 	runBegin uint8 = iota + 1
 	runAsk
 	runCancel
-	runRecords
+	_ // reserved
 	runAudit
-	runStatuses // runRecords with costs
+	runStatuses
 )
 
 const (
@@ -135,16 +134,12 @@ func (r *Repairer) run(q *runRequest) (*runReply, error) {
 			p.Differences = nil // many bytes, four times a second
 		}
 		return &runReply{Progress: p}, nil
-	case runRecords, runStatuses:
+	case runStatuses:
 		all := r.statuses()
 		all = all[min(q.After, len(all)):]
 		reply := &runReply{More: len(all) > recordsPage}
 		for i := range all[:min(len(all), recordsPage)] {
-			b := all[i].append(nil)
-			if q.Op == runRecords {
-				b = b[costBytes:]
-			}
-			reply.Records = append(reply.Records, b)
+			reply.Records = append(reply.Records, all[i].append(nil))
 		}
 		return reply, nil
 	}
@@ -377,19 +372,12 @@ func (r *Repairer) recordsOf(ctx context.Context, n *vnodes.Node) (all []Status,
 	if !r.Alive(n.ID) {
 		return nil, fmt.Errorf("the node is down")
 	}
-	for op := runStatuses; ; {
-		reply, err := r.ask(ctx, n, runRequest{Op: op, After: len(all)})
-		if re := (*rpc.RemoteError)(nil); op == runStatuses && errors.As(err, &re) && re.Code == rpc.CodeInvalid {
-			op = runRecords // its release knows no costs
-			continue
-		}
+	for {
+		reply, err := r.ask(ctx, n, runRequest{Op: runStatuses, After: len(all)})
 		if err != nil {
 			return all, err
 		}
 		for _, b := range reply.Records {
-			if op == runRecords {
-				b = append(make([]byte, costBytes), b...)
-			}
 			rec, err := decodeStatus(b)
 			if err != nil {
 				return all, err

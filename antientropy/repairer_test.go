@@ -372,7 +372,7 @@ func FuzzRun(f *testing.F) {
 	for _, q := range []runRequest{
 		{Op: runBegin, Job: [16]byte{1}, Needs: 3, Ring: 3, Table: testTable, Down: []vnodes.HostID{nodeID(1), nodeID(2)}},
 		{Op: runBegin, Job: [16]byte{2}, Needs: 4, Ring: 3, Table: testTable, Verify: true},
-		{Op: runAsk, Job: fuzzJob}, {Op: runCancel, Job: fuzzJob}, {Op: runRecords, After: 1}, {Op: runAudit}, {Op: runAudit + 1},
+		{Op: runAsk, Job: fuzzJob}, {Op: runCancel, Job: fuzzJob}, {Op: runStatuses, After: 1}, {Op: runAudit}, {Op: runAudit + 1},
 	} {
 		q.Version = runVersion
 		b, err := msgpack.Marshal(&q)

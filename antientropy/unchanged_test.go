@@ -1,16 +1,11 @@
 package antientropy
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/vmihailenco/msgpack/v5"
-
-	"github.com/nodedb/nodedb/antientropy/stream"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -136,37 +131,6 @@ func TestAWriteBehindTheReadingIsNotTakenForCompared(t *testing.T) {
 		}))
 		if c.pass(3 * target); !done.Load() || !c.same() {
 			t.Error("replicas differ")
-		}
-	})
-}
-
-// older takes requests as a release does that knows neither stamps nor costs.
-type older struct{ rpc.Transport }
-
-func (o older) Handle(v rpc.Verb, h rpc.Handler) {
-	o.Transport.Handle(v, func(in *rpc.Inbound) {
-		var tree stream.Request
-		var run runRequest
-		if v == rpc.VerbTree && msgpack.Unmarshal(in.Body, &tree) == nil && tree.Op >= stream.OpStamp ||
-			v == rpc.VerbRepairRun && msgpack.Unmarshal(in.Body, &run) == nil && run.Op == runStatuses {
-			in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "no such operation"})
-			return
-		}
-		h(in)
-	})
-}
-
-func TestAnOlderReleaseIsAlwaysRead(t *testing.T) {
-	settled(t, func(t *testing.T, c *cluster) {
-		c.nodes[2].repairer.Register(older{c.nodes[2].net})
-		c.pass(target)
-		for n := range 100 {
-			c.nodes[2].write(insert(n, 2, 10, "only here"))
-		}
-		c.pass(target)
-		all, unheard := c.nodes[0].repairer.ClusterRecords(t.Context())
-		if !c.same() || len(unheard) > 0 || len(all) != 13 || slices.ContainsFunc(all, func(s Status) bool { return s.Problem != "" || time.Since(s.Agreed) > target }) {
-			t.Errorf("unheard %v: %+v", unheard, all)
 		}
 	})
 }

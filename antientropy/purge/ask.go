@@ -31,7 +31,7 @@ type question struct {
 	More moreQuestion `msgpack:"-"`
 }
 
-// moreQuestion follows a question as a second msgpack value, which releases before version 17 ignore.
+// moreQuestion follows a question as a second msgpack value.
 type moreQuestion struct {
 	Tokens []row.Spans[bool] // of each raise
 	Absent []vnodes.HostID   // the members that are not asked
@@ -46,13 +46,16 @@ func (q *question) encode() []byte {
 }
 
 func (q *question) decode(body []byte) error {
-	err := decode(messageVersion, body, q, &q.More)
-	for i := range q.Raises {
-		if q.Raises[i].Tokens = row.OneSpan(true); i < len(q.More.Tokens) {
-			q.Raises[i].Tokens = q.More.Tokens[i]
-		}
+	if err := decode(messageVersion, body, q, &q.More); err != nil {
+		return err
 	}
-	return err
+	if len(q.More.Tokens) != len(q.Raises) {
+		return fmt.Errorf("purge: a question has %d raises, and the tokens of %d", len(q.Raises), len(q.More.Tokens))
+	}
+	for i := range q.Raises {
+		q.Raises[i].Tokens = q.More.Tokens[i]
+	}
+	return nil
 }
 
 // report answers a question.
@@ -62,8 +65,7 @@ type report struct {
 	Free   uint64 // bytes of its disk
 	Tables []tableReport
 	More   moreReport `msgpack:"-"`
-	// Unflushed has the tables' bytes in memtables, if sizes were asked for. It follows More as a third value, which
-	// earlier releases ignore.
+	// Unflushed has the tables' bytes in memtables, if sizes were asked for. It follows More as a third value.
 	Unflushed map[row.StorageID]uint64 `msgpack:"-"`
 
 	byTable map[row.StorageID]tableReport
@@ -125,9 +127,6 @@ func (p *Purger) ask(ctx context.Context, st *metalog.State, q question) ([]repo
 			all.Add(1)
 			p.Transport.Send(&rpc.Call{To: p.Node.Peer(m), Verb: rpc.VerbPurge, Body: body, Timeout: askTimeout, Done: func(body []byte, err error) {
 				defer all.Done()
-				if re := (*rpc.RemoteError)(nil); errors.As(err, &re) && (re.Code == rpc.CodeNoHandler || re.Code == rpc.CodeInvalid) {
-					err = errors.New("the node runs an older release")
-				}
 				if r.err = err; err == nil {
 					r.err = decode(messageVersion, body, r, &r.More, &r.Unflushed)
 				}
@@ -161,9 +160,6 @@ func (p *Purger) serve(ctx context.Context) {
 		case in := <-p.asked:
 			var q question
 			if err := q.decode(in.Body); err != nil {
-				if errors.Is(err, row.ErrVersion) {
-					err = errors.New("tombstone purging is paused until all nodes run the same release")
-				}
 				in.Reply(nil, &rpc.RemoteError{Code: rpc.CodeInvalid, Message: err.Error()})
 				continue
 			}
@@ -182,7 +178,7 @@ func (p *Purger) answer(ctx context.Context, from rpc.Peer, q *question) report 
 	st := p.Log.State()
 	p.watch(st)
 	r := p.report(st, q)
-	if bySpans(st) && !q.Sizes && len(q.Raises) == 0 {
+	if !q.Sizes && len(q.Raises) == 0 {
 		if err := p.confirm(st, q.Ring, &r.More); err != nil {
 			return report{err: err}
 		}
@@ -231,10 +227,8 @@ func (p *Purger) takeGoals(st *metalog.State, q *question) {
 		t.aim(goal{raises, q.Ring, q.Lives, q.More.Absent, st.Turns[id]})
 		for _, raise := range raises {
 			if q.Witness && t.done && raise.Agrees() {
-				a.Witnessed, a.Round = max(a.Witnessed, raise.To), max(a.Round, raise.From.Changed)
-				if bySpans(st) { // the spans of one close may be agreed at different times
-					a.Round = max(a.Round, q.Epoch)
-				}
+				a.Witnessed = max(a.Witnessed, raise.To)
+				a.Round = max(a.Round, raise.From.Changed, q.Epoch) // the spans of one close may be agreed at different times
 				p.mu.dirty = true
 			}
 		}

@@ -69,9 +69,6 @@ func newestClose(st *metalog.State) (epoch uint64) {
 // confirmations returns the entry that records what the reports add to the metadata, or nil. Drained and delivered
 // epochs cause an entry only while a round may need them.
 func (s *purgeSurvey) confirmations() *metalog.Entry {
-	if !bySpans(s.st) {
-		return nil
-	}
 	e := &metalog.Entry{Kind: metalog.EntryConfirm, Ring: s.st.RingEpoch}
 	var awaited uint64
 	if s.away != "" {

@@ -5,15 +5,9 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/metalog"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// FreesExpired reports whether replicas free a table's expired values without an agreement.
-func FreesExpired(st *metalog.State, t *schema.Table) bool {
-	return st.Has(feature.FreedCells) && st.Catalog.MayFreeExpired(t)
-}
 
 // readMargin is more than clocks differ, and than a statement takes to get its snapshot, in seconds.
 const readMargin = 60
@@ -31,7 +25,7 @@ func HiddenUpTo(t *schema.Table, now int64) int64 {
 
 // freeUpTo returns the row.Purge.FreeUpTo of a sweep that begins at a steady time.
 func (p *Purger) freeUpTo(st *metalog.State, t *schema.Table, steady int64) int64 {
-	if !FreesExpired(st, t) || p.ClockConfirmed == nil || !p.ClockConfirmed() {
+	if !st.Catalog.MayFreeExpired(t) || p.ClockConfirmed == nil || !p.ClockConfirmed() {
 		return 0
 	}
 	// The clock may have been corrected, and then confirmed, since the steady time was read.
@@ -49,7 +43,7 @@ func (p *Purger) ShrinkHint(hint []byte) (smaller []byte, again time.Duration) {
 	st := p.Log.State()
 	m, rest, err := row.DecodeMutation(hint)
 	t, exists := st.Catalog.TableByStorage(m.Storage)
-	if err != nil || len(rest) > 0 || !exists || p.Off || !m.ID.IsZero() || !FreesExpired(st, t) {
+	if err != nil || len(rest) > 0 || !exists || p.Off || !m.ID.IsZero() || !st.Catalog.MayFreeExpired(t) {
 		return hint, never
 	}
 	steady := p.SteadyTime()

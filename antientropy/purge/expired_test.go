@@ -106,21 +106,18 @@ func TestWhenValuesAreFreed(t *testing.T) {
 		copied.ReadBack = 30
 		for name, c := range map[string]struct {
 			table      *schema.Table
-			version    byte
 			confirmed  bool
 			wall, want int64
 		}{
-			"plain table":       {plain, 17, true, 100, 100},
-			"held upgrade":      {plain, 16, true, 100, 0},
-			"unconfirmed clock": {plain, 17, false, 100, 0},
-			"clock jumped":      {plain, 17, true, 9000, 100},
-			"clock set back":    {plain, 17, true, 50, 50},
-			"index":             {&indexed, 17, true, 100, 100},
-			"change log":        {&logged, 17, true, 100, 100},
-			"copy of a history": {&copied, 17, true, 100, 0},
-			"hidden table":      {&hidden, 17, true, 100, 0},
+			"plain table":       {plain, true, 100, 100},
+			"unconfirmed clock": {plain, false, 100, 0},
+			"clock jumped":      {plain, true, 9000, 100},
+			"clock set back":    {plain, true, 50, 50},
+			"index":             {&indexed, true, 100, 100},
+			"change log":        {&logged, true, 100, 100},
+			"copy of a history": {&copied, true, 100, 0},
+			"hidden table":      {&hidden, true, 100, 0},
 		} {
-			st.Version = c.version
 			var p Purger
 			p.Now = func() int64 { return c.wall * 1e6 }
 			p.ClockConfirmed = func() bool { return c.confirmed }

@@ -44,11 +44,8 @@ func (s *purgeSurvey) holds(t *schema.Table) row.Spans[hold] {
 			marked = row.Union(marked, r.marksOf(t.Storage).Tokens)
 		}
 	}
-	anyMarked := !row.AllHave(marked, row.AllTokens, false)
-	if !bySpans(s.st) {
-		return row.OneSpan(hold{reason: s.heldAll, backdated: anyMarked})
-	}
 	if t.Series != nil { // it refuses old writes, so a backfill must find all of its tokens open
+		anyMarked := !row.AllHave(marked, row.AllTokens, false)
 		marked = row.OneSpan(anyMarked)
 	}
 	held := holdAt(s.heldRanges(t), marked, func(h *hold) { h.backdated = true })

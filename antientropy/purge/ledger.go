@@ -20,8 +20,8 @@ import (
 // ErrOutdated says that a data directory is a copy from before a purge: it may hold rows whose deletions are gone everywhere else.
 var ErrOutdated = errors.New("this data directory is older than the cluster's last tombstone purge")
 
-// ledger is what a node keeps of purging. It is two system entries, written together. Older releases ignore the
-// later entry, and the second value of the first, which has the tokens of all marks in their order.
+// ledger is what a node keeps of purging. It is two system entries, written together. The second value of the
+// first entry has the tokens of all marks in their order.
 //
 //	| version u8 = 1 | msgpack: [[storage id, since, witnessed, [[from, until, oldest], …]], …] | msgpack: [[[end, marked], …], …] |
 //	| version u8 = 1 | msgpack: [steady time, [[storage id, round], …]] |
@@ -33,7 +33,7 @@ const (
 	acceptedKey = "purge-accepted" // the metadata epoch up to which accept_outdated_data has excused this directory
 
 	ledgerVersion  = 1
-	messageVersion = 2 // nodes of version 1 can't reopen a table, so nothing is closed while one is a member
+	messageVersion = 2
 )
 
 // rounds is the ledger's second entry.

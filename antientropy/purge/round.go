@@ -145,10 +145,7 @@ func (p *Purger) advance(ctx context.Context, st *metalog.State) (_ outcome, err
 // entries returns the metadata entries for raises that are ready. Turns come first, because raises would void them.
 func (s *purgeSurvey) entries(raises []metalog.Raise) (all []*metalog.Entry) {
 	for _, kind := range []metalog.EntryKind{metalog.EntryTurn, metalog.EntryRaiseSpans} {
-		e := &metalog.Entry{Kind: metalog.EntryHorizons, Ring: s.st.RingEpoch}
-		if bySpans(s.st) {
-			e.Kind, e.Witnessed, e.Absent = kind, s.st.Epoch, s.absent
-		}
+		e := &metalog.Entry{Kind: kind, Ring: s.st.RingEpoch, Witnessed: s.st.Epoch, Absent: s.absent}
 		other := func(raise metalog.Raise) bool { return raise.Turn != (kind == metalog.EntryTurn) }
 		if e.Raises = oneEntry(slices.DeleteFunc(slices.Clone(raises), other)); len(e.Raises) > 0 {
 			all = append(all, e)

@@ -33,7 +33,7 @@ func newLargeCluster(t *testing.T, nodes, racks, tables int) *largeCluster {
 	for i := range nodes {
 		found.Nodes = append(found.Nodes, c.newNode(i, racks))
 	}
-	c.mustPropose(t, metalog.Entry{Kind: metalog.EntryFound, Found: found, Upgrade: 17})
+	c.mustPropose(t, metalog.Entry{Kind: metalog.EntryFound, Found: found, Upgrade: metalog.EntryVersion})
 	changes := []schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "NetworkTopologyStrategy",
 			Replication: map[string]string{"d": "3"}},

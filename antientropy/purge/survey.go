@@ -6,7 +6,6 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -83,9 +82,7 @@ func newSurvey(st *metalog.State, reports []report) *purgeSurvey {
 	switch {
 	case off != "":
 		s.heldAll = off
-	case !bySpans(st) && st.Moving():
-		s.heldAll = waitStreaming
-	case !bySpans(st), !s.majority:
+	case !s.majority:
 		s.heldAll = silent
 	case uncleared != "":
 		s.heldAll = uncleared + waitCleanup
@@ -106,9 +103,6 @@ func (s *purgeSurvey) hearsMajority() bool {
 	}
 	return 2*len(s.absent) < len(s.reports) && (s.away == "" || absent == 0 || 2*absent < known)
 }
-
-// bySpans reports whether rounds may leave out ranges and members.
-func bySpans(st *metalog.State) bool { return st.Has(feature.HorizonSpans) }
 
 // step is what happens next to a span: it rises by one stage, or waits.
 type step struct {
@@ -171,7 +165,7 @@ func (s *purgeSurvey) plan(t *schema.Table, grace, sinceClose int64) row.Spans[s
 		}
 		return next
 	})
-	if len(s.full) > 0 && bySpans(s.st) {
+	if len(s.full) > 0 {
 		var others bool
 		steps, others = s.fullRangesLast(t, steps)
 		unfinished = others || unfinished && !sum.failing

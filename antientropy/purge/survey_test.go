@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -17,13 +15,13 @@ import (
 )
 
 // threeMembers returns a log with one table, of which member i has the only replica of token 10 × i.
-func threeMembers(t *testing.T, version byte) *cluster {
+func threeMembers(t *testing.T) *cluster {
 	c, found := &cluster{}, &metalog.Founding{}
 	for i := range byte(3) {
 		found.Nodes = append(found.Nodes, vnodes.Node{ID: vnodes.HostID{i + 1}, Address: fmt.Sprint("node", i),
 			DC: "d", Rack: "r", Weight: 1, Tokens: []vnodes.Token{10 * vnodes.Token(i)}})
 	}
-	c.mustPropose(t, metalog.Entry{Kind: metalog.EntryFound, Found: found, Upgrade: version})
+	c.mustPropose(t, metalog.Entry{Kind: metalog.EntryFound, Found: found, Upgrade: metalog.EntryVersion})
 	for _, change := range []schema.Change{
 		{Op: schema.CreateKeyspace, Keyspace: "k", Class: "SimpleStrategy", Replication: map[string]string{"replication_factor": "1"}},
 		{Op: schema.CreateTable, Keyspace: "k", Name: "t", ID: [16]byte{1}, Columns: []schema.ColumnDef{{Name: "k", Type: "int"}}},
@@ -67,7 +65,6 @@ func TestWhatAnAbsentMemberHolds(t *testing.T) {
 		want   string // what the seal of the first member's range waits for
 	}{
 		"only its ranges": {func(*state, *report) {}, ""},
-		"an upgrade":      {func(st *state, _ *report) { st.Version = 16 }, "node2"},
 		"no clearance":    {func(st *state, _ *report) { delete(st.Clearances, last) }, "cleanup"},
 		"deferred writes": {func(_ *state, r *report) { r.More.Deferred = []row.StorageID{1} }, "logged batches"},
 		"a series table":  {func(st *state, _ *report) { tablesOf(st)[0].Series = &schema.Series{} }, "logged batches"},
@@ -80,7 +77,7 @@ func TestWhatAnAbsentMemberHolds(t *testing.T) {
 			st.Clearances[last].Moved[0] = row.TokensOf(row.OnlyToken(0))
 		}, "cleanup"},
 	} {
-		c, reports := threeMembers(t, 17).clear(t), lastIsDown()
+		c, reports := threeMembers(t).clear(t), lastIsDown()
 		closing := metalog.Raise{Table: 1, From: row.NoHorizon, To: 500, Tokens: row.OneSpan(true)}
 		c.mustPropose(t, metalog.Entry{Kind: metalog.EntryRaiseSpans, Ring: 1, Raises: []metalog.Raise{closing}})
 		x.change(c.state, &reports[1])
@@ -93,7 +90,7 @@ func TestWhatAnAbsentMemberHolds(t *testing.T) {
 }
 
 func TestPurgeOffOutlastsItsNode(t *testing.T) {
-	c, reports := threeMembers(t, 17).clear(t), lastIsDown()
+	c, reports := threeMembers(t).clear(t), lastIsDown()
 	reports[2].Off = true
 	c.mustPropose(t, *newSurvey(c.state, reports).confirmations())
 	if newSurvey(c.state, lastIsDown()).heldAll == "" {
@@ -102,7 +99,7 @@ func TestPurgeOffOutlastsItsNode(t *testing.T) {
 }
 
 func TestAbsenceExcusesOnlyTheMissedAgreement(t *testing.T) {
-	c, absent := threeMembers(t, 17), vnodes.HostID{3}
+	c, absent := threeMembers(t), vnodes.HostID{3}
 	round := func(to int64, tokens vnodes.Range, absent ...vnodes.HostID) *member {
 		for range 3 {
 			raise := metalog.Raise{Table: 1, From: c.state.Horizons.At(1, 0), To: to, Tokens: row.TokensOf(tokens)}
@@ -134,27 +131,19 @@ func TestWidestStepsGetTheSpareSpans(t *testing.T) {
 	}
 }
 
-func TestQuestionsOfAndForOlderReleases(t *testing.T) {
-	q := question{Epoch: 3, Raises: []metalog.Raise{{Table: 1, To: 5, Tokens: row.OneSpan(true)}}}
-	var older struct {
-		Epoch, Ring uint64
-		Lives       []uint64
-		Raises      []struct {
-			Table row.StorageID
-			From  row.Horizon
-			To    int64
-		}
-		Witness, Sizes bool
-	}
+func TestAQuestionHasTheTokensOfEachRaise(t *testing.T) {
+	q := question{Epoch: 3, Raises: []metalog.Raise{{Table: 1, To: 5, Tokens: row.TokensOf(row.OnlyToken(7))}}}
 	var back question
-	err := errors.Join(msgpack.Unmarshal(q.encode()[1:], &older), back.decode(encode(messageVersion, &older)))
-	if err != nil || !reflect.DeepEqual(back, q) {
+	if err := back.decode(q.encode()); err != nil || !reflect.DeepEqual(back.Raises, q.Raises) {
 		t.Errorf("%+v, %v; want %+v", back, err, q)
+	}
+	if err := new(question).decode(encode(messageVersion, &q)); err == nil {
+		t.Error("a raise without tokens is accepted")
 	}
 }
 
 func TestWhichHintsAStageAwaits(t *testing.T) {
-	m := &member{cluster: threeMembers(t, 17).clear(t), undelivered: errors.New("hints")}
+	m := &member{cluster: threeMembers(t).clear(t), undelivered: errors.New("hints")}
 	p, st := &Purger{Options: Options{Self: vnodes.HostID{1}, Node: m}}, m.State()
 	awaits := func(member byte, absent ...vnodes.HostID) bool {
 		return p.hintTargets(st, tablesOf(st)[0], row.TokensOf(row.OnlyToken(0)), absent)(vnodes.HostID{member})
@@ -168,7 +157,7 @@ func TestWhichHintsAStageAwaits(t *testing.T) {
 }
 
 func TestDeliveryFollowsDrainsBatchesAndHints(t *testing.T) {
-	m, pending := &member{cluster: threeMembers(t, 17)}, errors.New("pending")
+	m, pending := &member{cluster: threeMembers(t)}, errors.New("pending")
 	p := &Purger{Options: Options{Self: vnodes.HostID{1}, Node: m}}
 	want := func(epoch uint64, when string) {
 		if got := p.delivered(m.state, []row.StorageID{1}); got != epoch {

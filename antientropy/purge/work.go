@@ -216,7 +216,7 @@ func (p *Purger) reach(ctx context.Context, st *metalog.State, s *schema.Table, 
 	if sealed == nil {
 		return nil
 	}
-	if err := p.Node.Hinted(s, p.hintTargets(st, s, sealed, g.absent)); err != nil && bySpans(st) {
+	if err := p.Node.Hinted(s, p.hintTargets(st, s, sealed, g.absent)); err != nil {
 		return err // the seal may have left this node out, and a hint may be unannounced
 	}
 	if tidy, err := p.Node.Tidy(ctx, st, s, sealed); !tidy {

@@ -78,9 +78,8 @@ func TestMissingRowsCrossOnce(t *testing.T) {
 		prepare func(*kit)
 		copies  int64
 	}{
-		"relayed":          {func(*kit) {}, 1},
-		"an older release": {func(k *kit) { k.nodes[1].server.Peer = nil }, 3}, // one message is refused
-		"a broken link":    {func(k *kit) { k.net.Cut(address(1), address(2)) }, 2},
+		"relayed":       {func(*kit) {}, 1},
+		"a broken link": {func(k *kit) { k.net.Cut(address(1), address(2)) }, 2},
 	} {
 		bubble(t, 4, func(t *testing.T, k *kit) {
 			const rows, size = 400, 2000

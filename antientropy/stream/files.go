@@ -30,7 +30,7 @@ import (
 //
 //	| version u8 = 2 | length u16, Range.After | length u16, Range.Through | a request of version 1 |
 //
-// During a long pause the target asks how much is left of it. The answer has no file, and older releases refuse this:
+// During a long pause the target asks how much is left of it. The answer has no file:
 //
 //	| version u8 = 3 |
 //
@@ -52,9 +52,6 @@ const (
 
 // Streaming is the tag of the work of sources and targets.
 var Streaming = sched.Tag{Class: sched.Maintenance, Owner: "streaming"}
-
-// ErrNoFiles says that a node runs a release that gives no SSTables.
-var ErrNoFiles = errors.New("stream: the node's release cannot stream SSTables")
 
 // FileRequest asks for the next file of a range.
 type FileRequest struct {
@@ -174,8 +171,6 @@ func (f *File) ask(t rpc.Transport, from rpc.Peer, request []byte, timeout time.
 	t.Send(&rpc.Call{To: from, Verb: rpc.VerbStream, Body: request, Timeout: timeout, Done: func(body []byte, err error) {
 		if err == nil {
 			err = f.decode(request, body)
-		} else if re, ok := errors.AsType[*rpc.RemoteError](err); ok && re.Code == rpc.CodeNoHandler {
-			err = ErrNoFiles
 		}
 		done <- err
 	}})

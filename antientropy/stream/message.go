@@ -35,8 +35,7 @@ const (
 	OpHinted
 	// OpStamp asks for the stamp of one interval of whole tokens: the answer's one list has life and version (VerbTree).
 	OpStamp
-	// OpSurvey asks for the sums of the small ranges of many tables (VerbTree; survey.go). This operation and the next
-	// two have protocol version 16. Older releases answer CodeInvalid.
+	// OpSurvey asks for the sums of the small ranges of many tables (VerbTree; survey.go).
 	OpSurvey
 	// OpRelay is OpPush that the receiver also sends to the replicas whose host ids are in Record (VerbRepair).
 	OpRelay

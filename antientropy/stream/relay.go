@@ -2,7 +2,6 @@ package stream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -50,18 +49,14 @@ func (p *pair) relayTo(later []*pair, own []merkle.Sum) {
 
 // pushPart sends one message of mutations.
 func (r *remote) pushPart(ctx context.Context, mutations [][]byte) error {
+	q := Request{Op: OpPush, Mutations: mutations}
 	if len(r.relayed) > 0 {
-		q := Request{Op: OpRelay, Mutations: mutations}
-		for _, id := range r.relayed {
-			q.Record = append(q.Record, id[:]...)
-		}
-		_, err := r.call(ctx, rpc.VerbRepair, &q)
-		if re, ok := errors.AsType[*rpc.RemoteError](err); !ok || re.Code != rpc.CodeInvalid {
-			return err
-		}
-		r.relayed = nil // the peer's release doesn't relay
+		q.Op = OpRelay
 	}
-	_, err := r.call(ctx, rpc.VerbRepair, &Request{Op: OpPush, Mutations: mutations})
+	for _, id := range r.relayed {
+		q.Record = append(q.Record, id[:]...)
+	}
+	_, err := r.call(ctx, rpc.VerbRepair, &q)
 	return err
 }
 

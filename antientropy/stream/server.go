@@ -218,7 +218,7 @@ func (s *Server) checkTable(id row.StorageID) error {
 func (s *Server) enqueue(in *rpc.Inbound, r *Request, ivs []merkle.Interval) {
 	job := func() {
 		tag := in.Tag
-		if tag.Class == sched.Short { // an older release sends no tag
+		if tag.Class == sched.Short { // the request has no tag
 			tag = sched.Tag{Class: sched.Maintenance, Owner: RepairJob}
 		}
 		ctx, cancel := context.WithDeadline(s.Scheduler.With(s.life, tag), in.Deadline)

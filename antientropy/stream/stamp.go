@@ -26,7 +26,7 @@ type Stamper func(row.StorageID, vnodes.Range) (Stamp, error)
 type Stamps map[vnodes.HostID]Stamp
 
 // RunUnlessSame is Run, but reads nothing where all stamps are those that an earlier call gave: all owners were equal behind these, and none has changed since.
-// It gives the stamps from before its own reading; nil: it saw a difference or a failure, or a peer's release has none.
+// It gives the stamps from before its own reading; nil: it saw a difference or a failure.
 func (s *Session) RunUnlessSame(ctx context.Context, peers []Peer, own Stamper, earlier Stamps) (out *Outcome, now Stamps, err error) {
 	asked := &Outcome{Failed: map[vnodes.HostID]error{}}
 	now, answered, err := s.stamps(ctx, peers, own, asked)
@@ -63,14 +63,13 @@ func (s *Session) stamps(ctx context.Context, peers []Peer, own Stamper, out *Ou
 	for i, peer := range peers {
 		r, stamp, err := &remotes[i], stamps[i], errs[i]
 		out.Sent, out.Received = out.Sent+r.sent, out.Received+r.received
-		if re := (*rpc.RemoteError)(nil); err == nil {
-			all[peer.ID] = stamp
-		} else if !errors.As(err, &re) || re.Code != rpc.CodeInvalid { // so answers a release that doesn't know the question
+		if err != nil {
 			if err := s.blame(ctx, out, peer, err); err != nil {
 				return nil, nil, err
 			}
 			continue
 		}
+		all[peer.ID] = stamp
 		answered = append(answered, peer)
 	}
 	return all, answered, nil

@@ -140,7 +140,7 @@ func (s *RangeSurvey) Own(ctx context.Context, all []TableRange) []Summary {
 	return found
 }
 
-// Of surveys a peer. It gives up at the first request that fails, as it does on a release without surveys.
+// Of surveys a peer. It gives up at the first request that fails.
 func (s *RangeSurvey) Of(ctx context.Context, peer rpc.Peer, all []TableRange) []Summary {
 	found, groups := make([]Summary, len(all)), groupRanges(all)
 	_ = Each(ctx, 1, len(groups), func(ctx context.Context, i int) error { // the rest stays unknown

@@ -9,7 +9,7 @@ import (
 )
 
 // A peer ends an answer behind any row, when its bytes or its time are used up. The node that asked puts a small
-// partition together again (invariant 2 of Session), which works with peers of every release.
+// partition together again (invariant 2 of Session).
 
 // wholeWindow is window, but goes on to the end of a small partition.
 func (r *remote) wholeWindow(ctx context.Context, iv *merkle.Interval, heads bool) ([]uint64, merkle.Bound, error) {

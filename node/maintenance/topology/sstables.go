@@ -196,7 +196,7 @@ func (s *sstableStreamer) fetchSSTable(
 		case errors.Is(err, rpc.ErrTimeout) && r.Bytes > streamPage:
 			r.Bytes /= 2
 		}
-		if tries <= 1 || errors.Is(err, stream.ErrNoFiles) || clock.Sleep(ctx, retryInterval) != nil {
+		if tries <= 1 || clock.Sleep(ctx, retryInterval) != nil {
 			return err
 		}
 	}

@@ -290,13 +290,10 @@ func (tm *Manager) streamRange(ctx context.Context, ring uint64, r *route, whole
 	return nil
 }
 
-// streamWholeRange streams a range as SSTables. It falls back to rows for a memory table, and for a source whose
-// release sends no SSTables.
+// streamWholeRange streams a range as SSTables. A memory table has none, and is streamed as rows.
 func (tm *Manager) streamWholeRange(ctx context.Context, ring uint64, job *streamJob) error {
 	if !job.table.Options.Memory {
-		if err := tm.streamSSTables(ctx, ring, job); !errors.Is(err, stream.ErrNoFiles) {
-			return err
-		}
+		return tm.streamSSTables(ctx, ring, job)
 	}
 	if tm.resumed {
 		return tm.exchange(ctx, ring, job)
