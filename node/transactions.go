@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/acceptor"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -15,32 +14,23 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Transact runs a transaction over several partitions. Older releases would take its votes for corrupt proposals.
+// Transact runs a transaction over several partitions.
 func (c *cluster) Transact(ctx context.Context, r *txn.Request) error {
-	if err := c.log.Require(ctx, rpc.VerbMarkers.Since(), "A transaction"); err != nil {
-		return err
-	}
 	return c.txn.Transact(ctx, r)
 }
 
-// TakeSnapshot is txn.Coordinator.TakeSnapshot. It returns nil until all nodes are upgraded.
+// TakeSnapshot is txn.Coordinator.TakeSnapshot.
 func (c *cluster) TakeSnapshot(ctx context.Context, r txn.SnapshotRequest) (*txn.Snapshot, error) {
-	if c.protocolVersion() < rpc.VerbSnapshot.Since() {
-		return nil, nil
-	}
 	return c.txn.TakeSnapshot(ctx, r)
 }
 
-// AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Older releases cannot
-// report theirs, so it does nothing until all nodes are upgraded. Later scans must use the returned context.
+// AwaitOpenWrites waits for the writes to some transactional tables that are being committed. Later scans must
+// use the returned context.
 func (c *cluster) AwaitOpenWrites(ctx context.Context, tables []row.StorageID) (context.Context, error) {
-	if c.protocolVersion() < rpc.VerbOpenWrites.Since() {
-		return ctx, nil
-	}
 	return c.txn.AwaitOpenWrites(ctx, tables)
 }
 
-// AwaitOverlap is txn.Coordinator.AwaitOverlap. Only a cluster that has VerbOpenWrites can have had a failover.
+// AwaitOverlap is txn.Coordinator.AwaitOverlap.
 func (c *cluster) AwaitOverlap(ctx context.Context, table row.StorageID) error {
 	return c.txn.AwaitOverlap(ctx, table)
 }

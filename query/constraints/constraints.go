@@ -22,7 +22,6 @@ import (
 // Cluster is the part of exec.Cluster that constraints use.
 type Cluster interface {
 	Seconds() int64
-	ProtocolVersion() byte
 	AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error
 }
 

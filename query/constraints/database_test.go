@@ -56,7 +56,6 @@ func (db *testDB) Schema() *plan.Schema {
 func (*testDB) Allow([]plan.Need) error                { return nil }
 func (*testDB) ClientError(err error) error            { return err }
 func (*testDB) Seconds() int64                         { return testNow }
-func (*testDB) ProtocolVersion() byte                  { return math.MaxUint8 }
 func (*testDB) Direct() bool                           { return false }
 func (*testDB) LocksRows(*schema.Table) bool           { return false }
 func (*testDB) LockKeys(*schema.Table, []RowKey) error { return nil }

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -290,9 +289,6 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 	if c.from.is(c.to) && !c.respells {
 		return nil, nil
 	}
-	if err := c.to.table.CheckWrittenKey(c.to.partition.Key, e.Cluster.ProtocolVersion); err != nil {
-		return nil, err
-	}
 	moved, err := e.after(c.from)
 	if err != nil {
 		return nil, err
@@ -305,8 +301,6 @@ func (e *enforcer) move(c *change) ([]coordinator.Write, error) {
 		gone.Delete(e.stamp() - 1)
 	} else {
 		gone.Delete(e.stamp())
-	}
-	if !c.respells && feature.MovedRows.In(e.Cluster.ProtocolVersion()) {
 		gone.Add(row.Cell{Column: schema.MovedColumn, Kind: row.Tombstone, Timestamp: e.stamp() + 1})
 	}
 	cells := moved.Index()

@@ -11,7 +11,7 @@ import (
 )
 
 // After a loss of writes, several rows may have one value of a unique index. They share its claim, so the value stays
-// taken whichever of them a user corrects. Each further row has two further columns, which older releases ignore:
+// taken whichever of them a user corrects. Each further row has two further columns:
 //
 //	| 1: partition key | 2: clustering key | 3: partition key | 4: clustering key | …
 

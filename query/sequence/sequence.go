@@ -27,7 +27,6 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -44,7 +43,6 @@ const (
 // Cluster is the part of exec.Cluster that sequences use.
 type Cluster interface {
 	Catalog() *schema.Catalog
-	ProtocolVersion() byte
 }
 
 // Run runs a statement at QUORUM, outside any transaction and without guardrails. It returns the values of the first
@@ -94,8 +92,6 @@ type block struct {
 	size      int64
 	reserved  time.Time
 	source    uint64         // the epoch that the table with the sequence's row had at the reservation
-	table     [16]byte       // the id that the stored table had then
-	lasts     bool           // the reservation holds after COMMIT has changed that id
 	column    *schema.Column // as it was then; nil for CREATE SEQUENCE
 }
 
@@ -233,8 +229,7 @@ func (s *allocator) isMoving(t *schema.Table, c *schema.Column) bool {
 // other nodes may reserve its numbers again. Once it is altered, rows may have them (see revoke).
 func (s *allocator) holds(b *block, t *schema.Table, c *schema.Column) bool {
 	home := s.homeOf(t, c)
-	// The copy that a transaction has truncated has an id of its own until COMMIT.
-	return home != nil && b.source == home.Epoch && (b.lasts || b.table == s.committed().Current(t).ID) && b.suits(c)
+	return home != nil && b.source == home.Epoch && b.suits(c)
 }
 
 func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
@@ -248,7 +243,6 @@ func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
 	ctx, cancel := context.WithTimeout(context.Background(), reserveTimeout)
 	defer cancel()
 	var first, end int64
-	lasts := s.hasStagedRows()
 	home, err := s.swap(ctx, t, c, func(next *int64) (_ int64, err error) {
 		if next != nil {
 			first = *next
@@ -259,8 +253,8 @@ func (s *allocator) refill(b *block, t *schema.Table, c *schema.Column) error {
 		return end, err
 	})
 	if err == nil {
-		b.next, b.end, b.step, b.reserved, b.source, b.table = first, end, numbers.Increment, time.Now(), home.Epoch, s.committed().Current(t).ID
-		b.lasts, b.column = lasts, c
+		b.next, b.end, b.step, b.reserved, b.source = first, end, numbers.Increment, time.Now(), home.Epoch
+		b.column = c
 	}
 	return err
 }
@@ -297,10 +291,6 @@ func (k Key) staged() Key {
 	return k
 }
 
-func (s *allocator) hasStagedRows() bool {
-	return feature.StagedSequences.In(s.cluster.ProtocolVersion())
-}
-
 var (
 	sequencesTable = cql.Name{Name: plan.SequencesTable}
 	sequenceRow    = build.Equal("table_id", "column_id")
@@ -333,10 +323,7 @@ func (s *allocator) read(ctx context.Context, home, t *schema.Table, c *schema.C
 		return r, err
 	}
 	// A transaction may be rolled back, so the copy that it has truncated must not start the original's sequence anew.
-	if s.hasStagedRows() {
-		stored = key.staged()
-	}
-	return s.readRow(ctx, home, stored)
+	return s.readRow(ctx, home, key.staged())
 }
 
 // readCommitted is read for a table that no open transaction has truncated.

@@ -21,7 +21,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
@@ -69,8 +68,6 @@ type Buffer struct {
 	x       *exec.Executor
 	memory  *budget.Account
 	retried bool // an earlier attempt has had a conflict
-
-	upgraded bool // all nodes have snapshots, large rounds and drafts
 
 	// These parts need no lock of the Buffer, and take none.
 	Schema      Schema
@@ -206,7 +203,7 @@ func stampOf(number int64) int64 { return 2 * number }
 // New returns an empty transaction, which the caller must close.
 func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 	b := &Buffer{
-		Host: host, upgraded: x.Cluster().ProtocolVersion() >= rpc.VerbSnapshot.Since(), snapshot: snapshot{turn: newGate()},
+		Host: host, snapshot: snapshot{turn: newGate()},
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
 		tables: map[row.StorageID]*table{},
 	}
@@ -441,7 +438,7 @@ func (b *Buffer) pin(p *partition) error {
 	}
 	most, inRound := MaxBatchPartitions, p.table.Transactional()
 	if inRound {
-		most = b.maxParticipants()
+		most = maxParticipants
 	}
 	switch {
 	case b.pinned >= most:
@@ -477,12 +474,7 @@ func (b *Buffer) countPinned(p *partition, sign int) {
 }
 
 // maxParticipants leaves room for the guards of some tables in a large round.
-func (b *Buffer) maxParticipants() int {
-	if b.upgraded {
-		return message.MaxLargeParticipants - message.MaxParticipants
-	}
-	return message.MaxParticipants
-}
+const maxParticipants = message.MaxLargeParticipants - message.MaxParticipants
 
 // voteBytes is an upper bound of what a round adds to the writes of a partition, beside its list of participants.
 const voteBytes = 256
@@ -491,10 +483,7 @@ const voteBytes = 256
 // the keys of all partitions.
 func (b *Buffer) fitsRound(written, partitions, keyBytes int) bool {
 	list := partitions*txn.ParticipantBytes + keyBytes
-	lists := partitions * list
-	if b.upgraded {
-		lists = min(lists, max(txn.MaxListBytes, 3*list))
-	}
+	lists := min(partitions*list, max(txn.MaxListBytes, 3*list))
 	return written+keyBytes+partitions*voteBytes+lists <= MaxBytes-b.lockBytes
 }
 
@@ -572,7 +561,7 @@ func (b *Buffer) fit(p *partition, size, rows int) error {
 	if b.bytes+size > most {
 		return overflow("write at most %d bytes", most)
 	}
-	if inRound && b.upgraded && b.rows+rows > roundRowLimit {
+	if inRound && b.rows+rows > roundRowLimit {
 		return overflow("write at most %d rows", roundRowLimit)
 	}
 	err := b.pin(p)

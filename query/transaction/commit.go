@@ -33,7 +33,6 @@ const guardsPerTable = 4
 type outcome struct {
 	now    int64 // seconds
 	checks []check
-	early  []check // see keyRead.early
 	scans  []scan
 	guards []txn.Read
 	writes []coordinator.Write // of each partition, and then of its locks, with the timestamps of stampOf
@@ -94,10 +93,6 @@ func (o *outcome) addChecks(p *partition) {
 	count := 0
 	for r := range p.reads.all {
 		if r.pinnedBy == 0 {
-			continue
-		}
-		if r.early {
-			o.early = append(o.early, o.check(p, []keyRead{*r}))
 			continue
 		}
 		if count += len(r.window); count > limits.Items && reads != nil { // one read of a message has no more slices
@@ -163,9 +158,6 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 		o.keepOnlyKeys()
 	}
 	ctx = context.WithoutCancel(ctx) // the cluster's timeouts bound it, and the client has to learn the outcome
-	if err == nil {
-		err = b.validator.validate(ctx, consistency.Serial, o.early, nil)
-	}
 	switch {
 	case err != nil:
 	case o.isBatch():
@@ -211,7 +203,7 @@ func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 
 func (b *Buffer) commitRound(ctx context.Context, o *outcome, level consistency.Level) error {
 	// Scans are repeated inside a round, which keeps the writers at their guards out.
-	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0, Large: b.upgraded}
+	r := &txn.Request{Level: level, ReadOnly: len(o.writes)+len(o.scans) == 0, Large: true}
 	r.Draft = b.Schema.draft.Load().Reserver()
 	// The children of one parent don't wait for each other's locks, but all write the partition of its references.
 	sharesRow := func(k check) bool { return k.reads[0].need == shared }

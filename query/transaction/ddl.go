@@ -64,7 +64,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 	scans := slices.DeleteFunc(slices.Clone(b.scans), func(s scan) bool { return dropped[s.spec.Storage] == nil })
 	b.mu.Unlock()
 	logging := slices.DeleteFunc(b.sharing.logging(), func(t *table) bool { return dropped[t.Storage] == nil })
-	if len(o.checks)+len(o.early)+len(scans)+len(logging) == 0 {
+	if len(o.checks)+len(scans)+len(logging) == 0 {
 		return nil
 	}
 	for _, t := range dropped {
@@ -72,7 +72,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 			return err
 		}
 	}
-	err := b.validator.validate(ctx, consistency.Quorum, slices.Concat(o.checks, o.early), scans)
+	err := b.validator.validate(ctx, consistency.Quorum, o.checks, scans)
 	for i := 0; i < len(logging) && err == nil; i++ {
 		err = b.sharing.validate(ctx, logging[i])
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -99,7 +98,7 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 	}
 	old := *r
 	old.Level = consistency.Quorum
-	if !v.s.Repeatable && feature.RowLockModes.In(v.ProtocolVersion()) {
+	if !v.s.Repeatable {
 		old.Snapshot = at
 	}
 	if err = v.atSnapshot(ctx, &old); err == nil && old.Snapshot != nil {
@@ -174,7 +173,7 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 
 // keepOnlyKeys drops all checks but those of FOR KEY SHARE. A transaction that only reads is serializable at its snapshot.
 func (o *outcome) keepOnlyKeys() {
-	o.scans, o.guards, o.early = nil, nil, nil
+	o.scans, o.guards = nil, nil
 	for i := range o.checks {
 		o.checks[i].reads = slices.DeleteFunc(o.checks[i].reads, func(r keyRead) bool { return r.only == nil })
 	}

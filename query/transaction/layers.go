@@ -84,7 +84,7 @@ func (b *Buffer) hasLayers(t *schema.Table) bool {
 // mayGrow reports whether the transaction can become large.
 func (v *Overlay) mayGrow() bool {
 	transactional := v.s.checksDeferred || len(v.s.Writes) > 0 && v.s.Writes[0].Transactional()
-	return v.b.upgraded && v.b.Draft != nil && transactional && !v.Direct() && !v.s.KeepsSize
+	return transactional && !v.Direct() && !v.s.KeepsSize
 }
 
 // unlisted returns those of some tables that a large transaction neither shares nor owns. REQUIRES: mu is held.
@@ -143,10 +143,10 @@ const outcomeBytes = 1 << 10
 // large transaction needs no such row. written is one of its tables.
 func (b *Buffer) MakeRoomForOutcome(ctx context.Context, written *schema.Table) error {
 	b.mu.Lock()
-	fits := b.targets < MaxRoundPartitions && b.pinned < b.maxParticipants() && b.rows < MaxRoundRows &&
+	fits := b.targets < MaxRoundPartitions && b.pinned < maxParticipants && b.rows < MaxRoundRows &&
 		b.readBytes+outcomeBytes <= MaxBytes && b.fitsRound(b.bytes+outcomeBytes, b.pinned+1, b.keyBytes+4)
 	b.mu.Unlock()
-	if fits || b.Large() || !b.upgraded || !written.Transactional() {
+	if fits || b.Large() || !written.Transactional() {
 		return nil
 	}
 	return (&Overlay{Cluster: b.x.Cluster(), b: b, waits: ctx}).grow(ctx)
@@ -168,7 +168,7 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	if err != nil {
 		return err
 	}
-	checks := slices.DeleteFunc(slices.Concat(o.checks, o.early), func(k check) bool { return !b.Schema.isPrivate(k.Table) })
+	checks := slices.DeleteFunc(o.checks, func(k check) bool { return !b.Schema.isPrivate(k.Table) })
 	if err := b.validator.validate(v.waits, consistency.Quorum, checks, nil); err != nil {
 		return err
 	}

@@ -272,7 +272,7 @@ func (v *Overlay) roundHasRoom(r *coordinator.ReadRequest) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := b.find(t.Storage, treeKeyOf(&r.Spec))
-	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, b.maxParticipants()/2))
+	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, maxParticipants/2))
 }
 
 // addLocks has COMMIT leave a tombstone in the live rows of a page.

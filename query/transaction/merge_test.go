@@ -27,8 +27,6 @@ const (
 // clockOnly is a cluster that can only tell the time.
 type clockOnly struct{ exec.Cluster }
 
-func (clockOnly) ProtocolVersion() byte { return 0 }
-
 func (clockOnly) Catalog() *schema.Catalog { return schema.Empty() }
 
 func (clockOnly) Seconds() int64 { return second }

@@ -72,7 +72,6 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := &Overlay{Cluster: c, b: b, s: s, snapshot: b.last, begun: c.Timestamp(), waits: ctx}
-	v.s.Repeatable = s.Repeatable && b.upgraded
 	if mayMiss(b.Schema.catalog(), &s) {
 		v.finder = &finder{}
 	}
@@ -101,7 +100,6 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 	}
 	b.unbuffered = b.unbuffered || direct
 	b.serial = b.serial || s.Serializable
-	b.validates = b.validates || s.Serializable && !b.upgraded
 	return v, nil
 }
 

@@ -16,8 +16,7 @@ import (
 // validated by comparing their whole table.
 const maxStrictPartitions = roundPartitionLimit / 2
 
-// maxDeletedBytes is how many bytes a transaction may have pinned before the deletion of a range makes it large. If it
-// cannot become large, its reads of deleted ranges become early.
+// maxDeletedBytes is how many bytes a transaction may have pinned before the deletion of a range makes it large.
 const maxDeletedBytes = MaxBytes / 4
 
 // omittedBytes is about what an omitted tombstone adds to the page that COMMIT reads.
@@ -35,7 +34,6 @@ type keyRead struct {
 	bytes    int
 	pinnedBy int64 // as partition.pinnedBy
 	need     need  // the highest so far
-	early    bool  // it is too large for the round of COMMIT, and is validated just before
 
 	// Only under FOR KEY SHARE: COMMIT compares these of columns instead of digest.
 	only    []row.ColumnID
@@ -132,12 +130,9 @@ func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need)
 func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
 	if r.pinnedBy == 0 {
 		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
-			if b.upgraded && b.Draft != nil {
-				return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)
-			}
-			r.early, r.bytes = true, 0
+			return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)
 		}
-		if how == strict && b.upgraded && (b.pinned >= maxStrictPartitions || b.readBytes+r.bytes > MaxBytes/2) ||
+		if how == strict && (b.pinned >= maxStrictPartitions || b.readBytes+r.bytes > MaxBytes/2) ||
 			b.readBytes+r.bytes > MaxBytes {
 			return overflow("validate at most %d bytes of rows", MaxBytes)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/transaction/draft"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -134,9 +133,7 @@ func (s *Schema) writtenAlike(planned, now *schema.Table) bool {
 // sameConstraints compares what view.CheckPlanned does not: unique indexes, the table's constraints, and enums.
 // A unique index may have been dropped. A new one does not count until its build begins, which will find the rows.
 func (s *Schema) sameConstraints(planned, now *schema.Table) bool {
-	missed := func(x *schema.Index) bool {
-		return x.Unique.Stage != schema.UniqueDraining || !s.x.Has(feature.OnlineBuilds)
-	}
+	missed := func(x *schema.Index) bool { return x.Unique.Stage != schema.UniqueDraining }
 	return !slices.ContainsFunc(addedUnique(planned, now), missed) &&
 		reflect.DeepEqual(enforced(planned), enforced(now)) && schema.KeepsLabels(planned, now)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -102,8 +101,7 @@ func (v *Overlay) enlist(tables []*schema.Table, coming int) error {
 		b.Draft()
 	}
 	mustOwn := func(t *schema.Table) bool {
-		return s.ended || b.serial || b.Locks == nil || !b.x.Has(feature.ReservedRows) || t.MayGetPlainWrites() ||
-			b.Schema.isPrivate(t)
+		return s.ended || b.serial || b.Locks == nil || t.MayGetPlainWrites() || b.Schema.isPrivate(t)
 	}
 	b.mu.Lock()
 	outgrown := s.outgrown(coming)
@@ -285,7 +283,7 @@ func (s *sharing) holdingSnapshots() (tables []*schema.Table) {
 	b := s.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.serial || !b.x.Has(feature.LayerFiles) {
+	if !b.serial {
 		return nil
 	}
 	for _, t := range b.large {

@@ -96,7 +96,7 @@ func (v *Overlay) prepareShown(ctx context.Context, r *coordinator.ReadRequest) 
 	if s.bytes < max(s.limit, MaxShownBytes) {
 		return false, nil
 	}
-	if known.since == nil && !s.ended && v.b.upgraded {
+	if known.since == nil && !s.ended {
 		if err = v.keepSnapshot(ctx, known, r.Table, nil); known.since == nil {
 			s.limit = s.bytes + s.bytes/8
 		}
@@ -167,7 +167,7 @@ func (v *Overlay) GuardTable(ctx context.Context, t *schema.Table, at *txn.Snaps
 	s := &v.b.shown
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended || !v.b.upgraded || v.s.Alone || s.table(t.Storage).since != nil {
+	if s.ended || v.s.Alone || s.table(t.Storage).since != nil {
 		return nil
 	}
 	return v.keepSnapshot(ctx, s.table(t.Storage), t, at)

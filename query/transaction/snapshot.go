@@ -186,8 +186,6 @@ func (b *Buffer) SnapshotWarning(tables []*schema.Table) (warning string) {
 	plain := slices.IndexFunc(tables, func(t *schema.Table) bool { return !t.Virtual && !coordinator.CanSnapshot(t) })
 	switch {
 	case s.warned:
-	case !b.upgraded:
-		warning = "there are no snapshots until all nodes are upgraded, so statements see writes that are made while the transaction runs"
 	case s.read != nil && s.read.Missed.Load():
 		warning = exec.NoSnapshot
 	case plain >= 0:

@@ -2,8 +2,8 @@ package transaction
 
 import "context"
 
-// Writes that cannot be kept in layers spill once they outgrow the buffer: those of tables that are not transactional,
-// and all while a node runs an older release.
+// Writes that cannot be kept in layers spill once they outgrow the buffer, such as those of tables that are not
+// transactional.
 
 // maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
 // written only tables that it has created or truncated, where no row is lost. A large transaction never spills, because

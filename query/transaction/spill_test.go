@@ -6,13 +6,7 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
-	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// olderCluster has no tables, and a protocol version without large transactions.
-type olderCluster struct{ clockOnly }
-
-func (olderCluster) Catalog() *schema.Catalog { return nil }
 
 func TestAWriteWithForeignKeysMaySpillButTheirDeferredCheckMayNot(t *testing.T) {
 	for name, owe := range map[string]func(*obligations){
@@ -20,7 +14,7 @@ func TestAWriteWithForeignKeysMaySpillButTheirDeferredCheckMayNot(t *testing.T) 
 		"a deferred check":                    func(ob *obligations) { ob.deferred = make([]deferral, 1) },
 		"a parent's lock":                     func(ob *obligations) { ob.parents = make([]parentLock, 1) },
 	} {
-		b := New(exec.New(olderCluster{}, exec.Options{Guardrails: &guardrails.Settings{}}), nil, Host{})
+		b := New(exec.New(clockOnly{}, exec.Options{Guardrails: &guardrails.Settings{}}), nil, Host{})
 		owe(&b.obligations)
 		if write := (&Overlay{b: b, s: Statement{Linked: true}}); !write.maySpill() {
 			t.Errorf("owing %s, a write may not spill", name)

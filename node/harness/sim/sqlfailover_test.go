@@ -216,27 +216,3 @@ func TestAdvisoryLocksOutliveAMinorityOfTheVoters(t *testing.T) {
 		}
 	})
 }
-
-func TestWritersUpgradeTheirLocksAtClusterVersion16(t *testing.T) {
-	tellTopology(t, "a", 0, "'a': 1", func(s topologyStory) {
-		c := s.begin(0, "read committed")
-		defer c.close()
-		service := locks.New(c.session.Locks.Service().Options, func() byte { return 16 }, nil)
-		take := func(o *locks.Owner, mode locks.Mode) error {
-			r := locks.Request{Locks: []locks.Lock{locks.Object("pg", "t", false)}, Mode: mode, Timeout: time.Minute}
-			_, err := o.Acquire(s.t.Context(), r)
-			return err
-		}
-		writers, ended := []*locks.Owner{service.NewOwner(1), service.NewOwner(2)}, make(chan error)
-		for _, o := range writers {
-			s.ok(take(o, locks.RowExclusive))
-		}
-		for _, o := range writers {
-			go func() {
-				defer o.Close()
-				ended <- take(o, locks.Sole)
-			}()
-		}
-		s.ok(errors.Join(<-ended, <-ended))
-	})
-}

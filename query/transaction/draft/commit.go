@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -77,11 +76,6 @@ func (d *Draft) decided(step schema.DraftStep) (*schema.Change, error) {
 		expect := d.step(schema.ExpectTable, now.Keyspace, now.Name)
 		expect.More.Draft.Epoch = now.Epoch
 		changes = slices.Insert(changes, 0, expect)
-	}
-	if !d.keeper.x.Has(feature.Expectations) { // then only this node has tested them
-		changes = slices.DeleteFunc(changes, func(c *schema.Change) bool {
-			return c.Op == schema.ChangeDraft && (c.More.Draft.Step == schema.ExpectEnum || c.More.Draft.Step == schema.ExpectTable)
-		})
 	}
 	for i, pending := range changes {
 		if pending.More.Log != nil || pending.Op == schema.ChangeDraft { // a change log gets the time of COMMIT

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -40,7 +40,7 @@ func newCluster(t *testing.T) *fakeCluster {
 }
 
 func (c *fakeCluster) Catalog() *schema.Catalog   { return c.catalog }
-func (*fakeCluster) ProtocolVersion() byte        { return feature.Expectations.Since() }
+func (*fakeCluster) ProtocolVersion() byte        { return rpc.Version }
 func (*fakeCluster) Timestamp() int64             { return 1 }
 func (*fakeCluster) Topology() systables.Topology { return systables.Topology{Self: self} }
 

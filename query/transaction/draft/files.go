@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -35,8 +34,7 @@ type preparedFiles struct {
 
 // mayFile reports whether replicas can probably ingest the layers of a table as files.
 func (d *Draft) mayFile(t *schema.Table) bool {
-	return t.Log == nil && t.Ordered == nil && d.keeper.PrepareFiles != nil && d.keeper.x.Has(feature.LayerFiles) &&
-		fault.LayerFiles.Allowed()
+	return t.Log == nil && t.Ordered == nil && d.keeper.PrepareFiles != nil && fault.LayerFiles.Allowed()
 }
 
 // files reports whether a layer of a table is to be prepared as files.

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -65,11 +64,8 @@ const (
 	ToValidate         // a foreign key, which lets others write
 )
 
-// New returns an empty draft, or nil while a node of the cluster runs a release without drafts.
+// New returns an empty draft.
 func (k *Keeper) New(await Await) *Draft {
-	if !k.x.Has(feature.Drafts) {
-		return nil
-	}
 	id := k.x.NewID()
 	d := &Draft{keeper: k, id: fmt.Sprintf("nodedb_draft_%x", id[:8]), savepoints: map[int64]pending{}, written: map[row.StorageID]int{}}
 	d.await, d.fenced, d.layerKeyspaces = await, map[row.StorageID]bool{}, map[string]string{}

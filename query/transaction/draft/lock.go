@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -64,7 +63,7 @@ func (v *validation) holdsFor(now *schema.Table) bool {
 // validatedBy returns the stored constraint that a change only marks as valid, in a table that the draft has not locked.
 // Otherwise it returns nil. Writers obey such a constraint already, so they can go on.
 func (d *Draft) validatedBy(ch *schema.Change) *validation {
-	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil || !d.keeper.x.Has(feature.Expectations) {
+	if !ch.More.Replace || ch.More.SQL == nil || ch.More.SQL.Constraint == nil {
 		return nil
 	}
 	t, exists := d.Catalog().Table(ch.Keyspace, ch.Name)
@@ -73,7 +72,7 @@ func (d *Draft) validatedBy(ch *schema.Change) *validation {
 	}
 	switch t, check, key := d.stored(t), ch.More.SQL.Constraint.Check, ch.More.SQL.Constraint.ForeignKey; {
 	case t == nil:
-	case check != nil && !check.NotValid && t.Constraints.RowCheck(check.Name) != nil && d.keeper.x.Has(feature.OnlineBuilds):
+	case check != nil && !check.NotValid && t.Constraints.RowCheck(check.Name) != nil:
 		return &validation{t, check.Name}
 	case key != nil && !key.NotValid:
 		was := t.Constraints.ForeignKey(key.Name)
