@@ -11,8 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -152,40 +150,6 @@ func TestFullNamesOutliveUse(t *testing.T) {
 	if _, err := e.Query(ctx, ks, "SELECT k FROM other.t", page); code(t, err) != wire.CodeInvalid {
 		t.Errorf("the page of another table: %v", err)
 	}
-}
-
-// TestIDsOfOlderNodes: a client that prepared a statement of full names with a node that had the keyspace in its id gets that id again, and nobody else does.
-func TestIDsOfOlderNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e, _, _ := smallTable(t)
-		ctx := t.Context()
-		const text = "SELECT * FROM ks.t"
-		old := statementID("ks", text)
-		client, stranger := &Session{Keyspace: "ks", Client: "127.0.0.1:1"}, &Session{Keyspace: "ks", Client: "127.0.0.2:1"}
-		prepare := func(s *Session) [16]byte {
-			p, err := e.Prepare(ctx, s, text, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			return p.ID
-		}
-		if _, err := e.Execute(ctx, client, old, testParams()); code(t, err) != wire.CodeUnprepared {
-			t.Fatal(err)
-		}
-		if prepare(&Session{Keyspace: "ks", Client: "127.0.0.1:2"}) != old { // drivers may take another connection
-			t.Error("the client gets another id than it asked for")
-		}
-		if _, err := e.Execute(ctx, client, old, testParams()); err != nil {
-			t.Error(err)
-		}
-		if prepare(stranger) == old {
-			t.Error("a client that never had it gets the old id")
-		}
-		time.Sleep(missedTime)
-		if prepare(client) == old {
-			t.Error("the old id is given out for ever")
-		}
-	})
 }
 
 // TestEstimatesOfWhatIsAsked: estimates read data, so only those of the tables that a statement names are made.

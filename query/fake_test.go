@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
@@ -213,7 +214,7 @@ func (n *oneNode) Estimate(table row.StorageID, r vnodes.Range) (partitions, mea
 func (n *oneNode) Timestamp() int64 { return n.stamp.Add(1) }
 func (n *oneNode) Seconds() int64   { return n.seconds.Load() }
 
-func (*oneNode) ProtocolVersion() byte { return 0 }
+func (*oneNode) ProtocolVersion() byte { return rpc.Version }
 
 func (*oneNode) Narrowest([]storeapi.Lead) int { return 0 }
 

@@ -17,8 +17,7 @@ type statement struct {
 	used           atomic.Int64 // the cache's tick when it was last asked for
 	bytes          int64        // what it is taken to cost in memory
 
-	plainID        [16]byte
-	plainSignature signature // the first that this node saw, which clients with plainID are taken to have
+	plainID [16]byte
 
 	write    bool        // it is CQL's INSERT, UPDATE, DELETE or BATCH, so peers may have its text
 	textOnly bool        // a peer has sent it, and it has no plan

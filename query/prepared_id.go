@@ -7,7 +7,6 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -15,7 +14,7 @@ import (
 //
 //	| key: the start of the plain id, 10 bytes | fields of user types, modulo 256, u8 | hash of the types, 5 bytes |
 //
-// The plain id is a hash of the text (idIn). It is used without bind parameters, and before feature.SchemaMarks.
+// The plain id is a hash of the text (idIn). It is the id of a statement without bind parameters.
 // Drivers keep ids across upgrades, so none of this may change.
 //
 // For a session with FixedColumns, the last 5 bytes are also XORed with a hash of the columns (signedPlan.toggle).
@@ -154,34 +153,29 @@ func decodes(prepared *plan.Plan, res *Result) bool {
 // fits reports whether a statement's plan has the types that a session was told together with an id.
 func (e *Engine) fits(s *Session, id [16]byte, st *statement, p *signedPlan) bool {
 	id = p.toggle(s, id)
-	sig, plain := signature(id[len(statementKey{}):]), id == st.plainID
-	if plain {
-		sig = st.plainSignature
+	if len(p.Markers) == 0 {
+		return id == st.plainID
 	}
-	// During an upgrade there is no other id to give to a client that prepares the statement again.
-	return sig == p.signature || plain && !e.exec.Has(feature.SchemaMarks) || grownFrom(p.Markers, sig)
+	sig := signature(id[len(statementKey{}):])
+	return sig == p.signature || grownFrom(p.Markers, sig)
 }
 
 // identify sets the plain id of a statement that a client is preparing, and returns the id for that client.
 //
 // A driver gives up on a statement if preparing it again returns another id. So it gets the id that it has just asked
-// for in vain, if that still fits. Older releases had the keyspace also in the id of a fully qualified statement.
+// for in vain, if that still fits.
 func (e *Engine) identify(s *Session, st *statement) [16]byte {
 	p := st.plan.Load()
-	st.plainID, st.plainSignature = idIn(st.language, p.Session, p.Text), p.signature
-	wanted := e.missed.take(s.Client, keyOf(st.plainID))
-	if p.Qualified && p.Session != "" && wanted == nil {
-		st.plainID = idIn(st.language, "", p.Text)
-		wanted = e.missed.take(s.Client, keyOf(st.plainID))
+	keyspace := p.Session
+	if p.Qualified {
+		keyspace = ""
 	}
+	st.plainID = idIn(st.language, keyspace, p.Text)
 	id := st.plainID
-	if len(p.Markers) > 0 && e.exec.Has(feature.SchemaMarks) {
+	if len(p.Markers) > 0 {
 		copy(id[len(statementKey{}):], p.signature[:])
-		if earlier, ok := e.prepared.get(keyOf(id)); ok {
-			st.plainSignature = earlier.plainSignature
-		}
 	}
-	if wanted != nil {
+	if wanted := e.missed.take(s.Client, keyOf(id)); wanted != nil {
 		if e.fits(s, wanted.id, st, p) {
 			return wanted.id
 		}

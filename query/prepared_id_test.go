@@ -6,15 +6,10 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
-type upgradedNode struct{ *oneNode }
-
-func (upgradedNode) ProtocolVersion() byte { return feature.SchemaMarks.Since() }
-
-// restarted returns an engine without prepared statements, in a cluster whose upgrade is finished.
-func restarted(n *oneNode) *Engine { return NewEngine(upgradedNode{n}, plainOptions()) }
+// restarted returns an engine without prepared statements.
+func restarted(n *oneNode) *Engine { return NewEngine(n, plainOptions()) }
 
 func preparedID(t *testing.T, e *Engine, s *Session, text string) [16]byte {
 	t.Helper()
@@ -30,7 +25,7 @@ func TestIDsFollowTheTypesOfBindParameters(t *testing.T) {
 	const text, table = "INSERT INTO ks.r (k, n, a, b) VALUES (1, ?, ?, ?)", "CREATE TABLE r (k int PRIMARY KEY, a a, b b, n "
 	must(t, old, s, "CREATE TYPE a (x int)", "CREATE TYPE b (x int, a frozen<a>)", "CREATE TYPE c (x int, y int)", table+"int)")
 	e := restarted(n)
-	plain, typed := preparedID(t, old, s, text), preparedID(t, e, s, text)
+	id := preparedID(t, e, s, text)
 	execute := func(id [16]byte, want wire.ErrorCode) {
 		t.Helper()
 		p := testParams()
@@ -44,15 +39,13 @@ func TestIDsFollowTheTypesOfBindParameters(t *testing.T) {
 		{"ALTER TYPE a RENAME x TO z"}, {"DROP TABLE r", table + "int)"},
 	} {
 		must(t, old, s, harmless...)
-		for _, id := range [][16]byte{plain, typed} {
-			execute(id, 0)
-			e = restarted(n)
-			execute(id, wire.CodeUnprepared)
-			if preparedID(t, e, s, text) != id {
-				t.Fatalf("another id after %s", harmless)
-			}
-			execute(id, 0)
+		execute(id, 0)
+		e = restarted(n)
+		execute(id, wire.CodeUnprepared)
+		if preparedID(t, e, s, text) != id {
+			t.Fatalf("another id after %s", harmless)
 		}
+		execute(id, 0)
 	}
 	must(t, old, s, "DROP TABLE r", table+"float)")
 	refused := func(id [16]byte) {
@@ -60,10 +53,11 @@ func TestIDsFollowTheTypesOfBindParameters(t *testing.T) {
 		execute(preparedID(t, e, s, text), 0)
 		execute(id, wire.CodeInvalid)
 	}
-	refused(plain)
-	refused(typed)
+	refused(id)
 	e = restarted(n)
-	refused(typed)
+	refused(id)
+	e = restarted(n)
+	refused(statementID("", text)) // an id without a signature
 }
 
 func TestPagingStateNoticesOtherColumns(t *testing.T) {
@@ -115,11 +109,11 @@ func TestEachPrepareUsesUpOneMiss(t *testing.T) {
 	old, n, s := smallTable(t)
 	const text = "INSERT INTO ks.r (k, a) VALUES (1, ?)"
 	must(t, old, s, "CREATE TYPE a (x int)", "CREATE TABLE r (k int PRIMARY KEY, a a)")
-	plain, before := preparedID(t, old, s, text), preparedID(t, restarted(n), s, text)
+	before := preparedID(t, restarted(n), s, text)
 	must(t, old, s, "ALTER TYPE a ADD y int")
 	after, e := preparedID(t, restarted(n), s, text), restarted(n)
 	client, neighbour := &Session{Client: "127.0.0.1:1"}, &Session{Client: "127.0.0.1:2"}
-	ids := [][16]byte{before, after, before, plain, plain}
+	ids := [][16]byte{before, after, before, before}
 	for _, id := range ids {
 		if _, err := e.Execute(t.Context(), client, id, testParams()); code(t, err) != wire.CodeUnprepared {
 			t.Fatal(err)

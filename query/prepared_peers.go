@@ -37,11 +37,14 @@ type preparedRequest struct {
 type preparedText struct {
 	Text, Keyspace string
 	PlainID        [16]byte
-	PlainSignature signature
+	PlainSignature signature // always noMarkers; release 0.9.0 checks PlainID against it
 }
 
+// noMarkers is the signature of a statement without bind parameters.
+var noMarkers = shapeOf(nil, nil).signature()
+
 func textOf(st *statement) preparedText {
-	return preparedText{st.text, st.keyspace, st.plainID, st.plainSignature}
+	return preparedText{st.text, st.keyspace, st.plainID, noMarkers}
 }
 
 // PeerOptions connect an engine to the other nodes of its datacenter.
@@ -183,7 +186,7 @@ func (p *PreparedPeers) adopt(key statementKey) error {
 			return nil, err
 		}
 		if st := newStatement(text.Text, text.Keyspace, planned); st.bytes <= e.prepared.maxBytes {
-			st.language, st.plainID, st.plainSignature = LanguageAuto, text.PlainID, text.PlainSignature
+			st.language, st.plainID = LanguageAuto, text.PlainID
 			st.shared.Store(true)
 			e.prepared.put(key, st)
 			p.Adopted.Add(1)
@@ -196,7 +199,7 @@ func (p *PreparedPeers) adopt(key statementKey) error {
 
 // store keeps a peer's statement. It is planned only if a client executes it here.
 func (p *PreparedPeers) store(t preparedText) {
-	st := &statement{text: t.Text, keyspace: t.Keyspace, plainID: t.PlainID, plainSignature: t.PlainSignature,
+	st := &statement{text: t.Text, keyspace: t.Keyspace, plainID: t.PlainID,
 		write: true, textOnly: true, bytes: statementBytes + int64(len(t.Text)+len(t.Keyspace))}
 	st.shared.Store(true)
 	if st.bytes <= p.engine.prepared.maxBytes {

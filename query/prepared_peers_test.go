@@ -46,7 +46,7 @@ func (g *peerGroup) restart(i int) {
 				g.engines[c.To.ID[15]].Peers.Handle(&rpc.Inbound{From: g.members[i], Body: c.Body, Reply: c.Done})
 			}
 		},
-	}, NewEngine(upgradedNode{g.store}, g.options))
+	}, NewEngine(g.store, g.options))
 }
 
 func (g *peerGroup) prepare(text string) [16]byte {
