@@ -35,7 +35,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
@@ -213,41 +212,25 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 
 // ProposeSchema has a schema change decided. A change of replication begins a move of ranges.
 func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalog.State, schema.Target, error) {
-	if ch.Role.HasVerifier() && !feature.SCRAM.In(c.log.ClusterVersion()) { // passwords can be set during an upgrade
-		older := *ch
-		older.Role.Hash, ch = new(schema.BcryptOf(*ch.Role.Hash)), &older
-	}
 	if ch.More.Spans != nil {
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	clockErr := c.clock.AdmitWrite() // before the next line takes timestamps
 	ch = c.withRecoveryTime(ctx, c.withLogChange(ctx, ch))
-	if feature.Companions.In(c.log.ClusterVersion()) {
-		ch = ch.WithCompanions()
-	}
+	ch = ch.WithCompanions()
 	if hasTimestamp(ch) {
 		if err := cmp.Or(clockErr, c.clock.Trusted()); err != nil {
 			return nil, schema.Target{}, wire.Errorf(wire.CodeOverloaded, "%v", &coordinator.ClockSkew{Why: err})
 		}
 		c.clock.Keep()
 	}
-	inPlace := &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)}
 	if ch.Op != schema.AlterKeyspace || ch.Recovery().Enable != nil {
-		return c.log.Propose(ctx, inPlace)
+		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
 	}
 	if err := c.fits(ch); err != nil {
 		return nil, schema.Target{}, err
 	}
-	st, target, err := c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: inPlace.Change})
-	if !errors.Is(err, metalog.ErrOlderMember) {
-		return st, target, err
-	}
-	// Older members accept a change under which every range keeps its replicas. For any other they have to upgrade.
-	st, target, inPlaceErr := c.log.Propose(ctx, inPlace)
-	if errors.Is(inPlaceErr, schema.ErrInvalid) {
-		return nil, schema.Target{}, err
-	}
-	return st, target, inPlaceErr
+	return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 }
 
 // agree waits until the live, awaited members have applied a state's epoch. It gives the addresses of those that have not, and of those that are not asked because they are

@@ -19,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/recheck"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -71,15 +70,15 @@ func pendingRechecks(fs disk.FS, data string) (st *metalog.State, tables []strin
 	return st, tables, len(e.Integrity.Loss().Spans) > 0, errors.Join(err, e.Close())
 }
 
-// canRecheckOffline is false if the work needs other nodes, could raise the cluster version, or has to wait for the
-// recovery of a SQL transaction that has changed the schema.
+// canRecheckOffline is false if the work needs other nodes, has to wait for the upgrade of a cluster that is older than
+// the previous release, or for the recovery of a SQL transaction that has changed the schema.
 func canRecheckOffline(st *metalog.State) bool {
 	for _, k := range st.Catalog.Keyspaces {
 		if k.Draft != nil {
 			return false
 		}
 	}
-	return len(st.Members) == 1 && st.Has(feature.OfflineRecheck)
+	return len(st.Members) == 1 && st.Version >= metalog.EntryVersion-1
 }
 
 // startOffline starts the request path and the jobs that a recheck waits for. The node's settings are unknown, so it

@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -40,10 +39,9 @@ func (n *instance) openTransactional() {
 		Executor:      exec.New(c, exec.Options{Guardrails: &guardrails.Settings{}, CompileFormula: sql.CompileFormula, Temporary: n.temporary}),
 		SweepInterval: purgesPerSweep * interval, EntryMargin: interval, Entries: n.index, Clock: n.clock, Store: n.engine,
 	}))
-	if feature.Seals.In(c.protocolVersion()) { // seals are not stored, so a restart renews all that there can be
-		for _, t := range c.Catalog().Stored() {
-			n.replica.Seal(t.Storage, t.Epoch)
-		}
+	// Seals are not stored, so a restart renews all that there can be.
+	for _, t := range c.Catalog().Stored() {
+		n.replica.Seal(t.Storage, t.Epoch)
 	}
 }
 

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/node/monitor/timeline"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
@@ -78,9 +76,6 @@ func historyNode(m *vnodes.Node, err error) timeline.HistoryNode {
 	node := timeline.HistoryNode{HostID: m.ID.String(), Address: m.Address, Status: timeline.Answered}
 	if err != nil {
 		node.Status, node.Error = timeline.NoAnswer, err.Error()
-	}
-	if errors.Is(err, peers.ErrNoHistory) {
-		node.Status = timeline.TooOld
 	}
 	return node
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -94,7 +93,7 @@ func (a *API) logHeads(r *http.Request) (answer api.LogHeads, err error) {
 		})
 	}
 	_ = all.Wait() // each log has its own error
-	if httpapi.IsOn(r, "sequences") && feature.ArchivedSequences.In(a.Log.ClusterVersion()) {
+	if httpapi.IsOn(r, "sequences") {
 		answer.Sequences = a.sequencePositions(ctx, current, tables)
 	}
 	a.describeLogs(&answer, a.Log.State())

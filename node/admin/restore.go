@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -54,10 +53,6 @@ func (a *API) restore(r *http.Request) (httpapi.Health, error) {
 	ms, err := restoredRows(r.Context(), t, http.MaxBytesReader(nil, r.Body, maxRestoreBody), room, false)
 	if err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "%v", err)
-	}
-	if !feature.FreedCells.In(a.Log.ClusterVersion()) && slices.ContainsFunc(ms, func(m row.Mutation) bool { return m.HasFreed() }) {
-		return wellDone, wire.Errorf(wire.CodeInvalid, "the backup of %s has a format that earlier releases cannot read: "+
-			"upgrade all nodes and run nodedb upgrade finish, then restore again", t.FullName())
 	}
 	for i := 0; i < len(ms) && t.Has(schema.TraitBucket) && (t.Options.Merging() || !t.Options.Restoring()); i++ {
 		if err := a.reconcileRecords(r.Context(), t, &ms[i]); err != nil {
@@ -150,7 +145,7 @@ func writesNothing(m row.Mutation) bool { return len(m.Header)+len(m.Rows) == 0 
 // them: a replica that lacked its own shard would count on from zero. In a new table, no restored shard is a replica's own.
 func (a *API) withoutDown(ctx context.Context, t *schema.Table) context.Context {
 	isNew := t.Options.Restoring() && !t.Options.Merging()
-	if !feature.MajorityRestore.In(a.Log.ClusterVersion()) || t.IsCounter() && !isNew {
+	if t.IsCounter() && !isNew {
 		return ctx
 	}
 	return a.Coordinator.WithoutDown(ctx)

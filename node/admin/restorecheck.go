@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -36,7 +35,7 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 			answer.Purged[t.Keyspace+"."+t.Name] = purged
 		}
 	}
-	if httpapi.IsOn(r, "sequences") && feature.ArchivedSequences.In(a.Log.ClusterVersion()) {
+	if httpapi.IsOn(r, "sequences") {
 		ctx, cancel := context.WithTimeout(r.Context(), settleTimeout)
 		defer cancel()
 		answer.Sequences = positionsOf(ctx, a.Executor().Sequences(), tables)

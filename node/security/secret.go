@@ -5,14 +5,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -51,26 +49,17 @@ func (g *Guard) UseSecret(s metalog.Secret) error {
 
 // Start gets a secret for a node that encrypts gossip and has none in its key file. Without a quorum the node starts
 // anyway: gossip's streams have TLS, and Run continues to try.
-func (k *SecretKeeper) Start(ctx context.Context) error {
+func (k *SecretKeeper) Start(ctx context.Context) {
 	g := k.Guard
 	if g.Peering == nil || len(g.certificate.FileSecrets()) > 0 || isSettled(k.Log.State().Secret) {
-		return nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
 	defer cancel()
-	var err error
-	if !k.Log.State().Has(feature.ClusterSecret) {
-		err = k.Log.CatchUp(ctx)
-	}
-	if !k.Log.State().Has(feature.ClusterSecret) {
-		return errors.Join(fmt.Errorf("%s: %w, because its upgrade is not finished: until then, start the node with "+
-			"its previous settings and key file, or with those of nodedb cert node", g.Config.TLSKey, certs.ErrNoSecret), err)
-	}
 	if err := k.step(ctx); err != nil {
 		g.Logger.Warn("cannot create the cluster secret yet; until then, new tokens and access keys work only on this node",
 			"why", err)
 	}
-	return nil
 }
 
 // Run watches the certificate files, and changes the secret when they or the settings call for it.
@@ -125,12 +114,6 @@ func (k *SecretKeeper) step(ctx context.Context) error {
 	view := secretView{
 		stored: st.Secret, file: k.Guard.certificate.FileSecrets(), generation: uint64(k.Generation()),
 		required: k.Guard.Peering.Required, allRequire: k.survey,
-	}
-	if !st.Has(feature.ClusterSecret) {
-		if view.generation > 0 {
-			return errors.New("cluster_secret_generation takes effect when the upgrade is finished")
-		}
-		return nil
 	}
 	digest := sha256.Sum256(bytes.Join(view.file, nil))
 	last, err := k.Store.GetSystem(keyFileDigest)

@@ -1,9 +1,6 @@
 package row
 
-import (
-	"math"
-	"slices"
-)
+import ()
 
 // A freed cell is an expired cell without its value. It keeps its place, timestamp, expiry and TTL.
 //
@@ -79,13 +76,6 @@ func (v View) HasExpired(now int64) bool {
 		}
 	}
 	return false
-}
-
-// HasFreed reports whether the mutation has a freed cell. REQUIRES: m is sound.
-func (m *Mutation) HasFreed() bool {
-	h, _ := DecodeHeader(m.Header)
-	return h.Static.HasExpired(math.MinInt64) ||
-		slices.ContainsFunc(m.Rows, func(e Entry) bool { return View(e.Fragment).HasExpired(math.MinInt64) })
 }
 
 // Free frees the mutation's cells that have expired at now (unix seconds). It doesn't change the bytes that m was

@@ -1,6 +1,6 @@
 // Figures, charts and events from /v1/history, under one time range picker.
 import {ask} from './http.js';
-import {clock, fewOf, html, note, outdated, patch, repeat, section, duration} from './kit.js';
+import {clock, html, note, outdated, patch, repeat, section, duration} from './kit.js';
 import {isInternal, isSchema, learnNames, lookUp, objectName} from './names.js';
 import {timeChart} from './timechart.js';
 
@@ -136,10 +136,8 @@ function figure({title, series, format}, history) {
 /** @param {HistoryAnswer} history */
 function caveats({nodes, partial}) {
   if (!partial.includes(true)) return [];
-  const old = nodes.filter(node => node.status === 'too_old').map(node => node.address);
   return [html('span', {}, html('span', {class: 'shade'}),
-    nodes.length > 1 ? 'Shaded periods lack some nodes.' : 'Shaded periods lack measurements.',
-    old.length ? ` An older release, which keeps no history, runs on ${fewOf(old)}.` : '')];
+    nodes.length > 1 ? 'Shaded periods lack some nodes.' : 'Shaded periods lack measurements.')];
 }
 
 // withMemtables is sizeOf for the series of the data's size.

@@ -16,7 +16,6 @@ type Damage struct {
 	SetAside     []string // paths of the stores that the node has replaced
 	ScrubOverdue bool
 
-	// Releases before 0.8.0 report none of these.
 	Fix      string   // what to do about Unhealed
 	GiveUp   string   // the command that gives up the node's damaged writes
 	Repairs  []string // paths of the folders with the files that nodedb scrub has replaced

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 // Manager plans failovers and begins them.
@@ -55,13 +54,6 @@ var errDone = errors.New("the datacenter has that status already")
 var errStale = errors.New("the datacenter's status has changed")
 
 func (m *Manager) plan(ctx context.Context, from []string) (*plan, error) {
-	if err := m.Log.Require(ctx, feature.Failover.Since(), "A failover"); err != nil {
-		if errors.Is(err, metalog.ErrOlderMember) || errors.Is(err, metalog.ErrNoQuorum) {
-			return nil, invalid("%v The upgrade of this cluster is not finished. If a datacenter is permanently lost, "+
-				"give it up with nodedb recover", err)
-		}
-		return nil, err
-	}
 	s, err := m.survey(ctx)
 	if err != nil {
 		return nil, err

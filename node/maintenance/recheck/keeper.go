@@ -41,7 +41,7 @@ const (
 // beforePage is hit before each page of a task. An error makes the task wait.
 var beforePage = fault.New("recheck/page")
 
-// A task is a system entry until it is done. Older releases ignore it.
+// A task is a system entry until it is done.
 //
 //	recheck-task/STORAGE | 1 u8 |
 const (

@@ -19,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -174,11 +173,7 @@ func (b *Balancer) isUp(n *vnodes.Node) bool { return n.ID == b.Self || b.Cluste
 func (b *Balancer) liveness(st *metalog.State) presence {
 	p := presence{}
 	for _, n := range st.Ring.Nodes() {
-		switch {
-		case b.isUp(n) || !st.Ring.Awaited(n):
-		case !st.Has(feature.Absences):
-			p[n.ID] = blocking
-		default:
+		if !b.isUp(n) && st.Ring.Awaited(n) {
 			p[n.ID] = down
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -56,8 +55,7 @@ func (b *Balancer) handle(in *rpc.Inbound) {
 	})
 }
 
-// measure reports the spans of which this node is a replica. Older releases add up all reports, so only the first
-// replica reports a span until the upgrade is finished.
+// measure reports the spans of which this node is a replica.
 func (b *Balancer) measure(ctx context.Context) (*report, error) {
 	view := b.Cluster.View()
 	r := &report{Ring: view.Ring.Epoch(), CleanedUp: b.CleanedUp(view.Ring.Epoch()), Spare: b.Spare()}
@@ -84,9 +82,6 @@ func (b *Balancer) measureTable(ctx context.Context, view *view.View, t *schema.
 	var total uint64
 	for _, r := range place.Ranges() {
 		reporters := r.Replicas.Old
-		if !feature.Absences.In(view.Version) {
-			reporters = reporters[:min(len(reporters), 1)]
-		}
 		if vnodes.Includes(reporters, b.Self) {
 			own, sizes = append(own, r.Range), append(sizes, m.size(r.Range))
 			total += sizes[len(sizes)-1] / uint64(len(reporters))

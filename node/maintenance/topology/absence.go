@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -201,7 +200,7 @@ func (tm *Manager) WatchAbsences(ctx context.Context) {
 func (w *absenceWatcher) doWithoutDown(ctx context.Context, st *metalog.State) (err error) {
 	rank, proposes := w.rankAmongActive(st)
 	normal, changing := w.down.look(st, time.Now(), turnOf(rank), w.Cluster.Alive)
-	if !proposes || !st.Has(feature.Absences) {
+	if !proposes {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, steadyFor)

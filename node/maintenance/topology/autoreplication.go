@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/prometheus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -24,7 +23,7 @@ func (tm *Manager) adoptInternalKeyspaces(ctx context.Context) {
 	for _, name := range []string{schema.AnswersKeyspace, schema.ImportKeyspace} {
 		st := tm.Log.State()
 		k, ok := st.Catalog.Keyspace(name)
-		if !ok || !k.AwaitsAutomatic() || st.Has(feature.AutoReplication) && tm.rank(st) > 0 {
+		if !ok || !k.AwaitsAutomatic() || tm.rank(st) > 0 {
 			continue
 		}
 		anyDown := slices.ContainsFunc(st.Members, func(m metalog.Member) bool { return !tm.reachable(&m.Node) })
@@ -39,17 +38,13 @@ func (tm *Manager) adoptInternalKeyspaces(ctx context.Context) {
 }
 
 // adoption returns the change that an unmarked internal keyspace needs now, or nil. It begins no move that a node
-// which is down could hold up. Until the upgrade is finished, the mark cannot be stored, so the change only sets the
-// factors, and only while the number of nodes changes. It is pure.
+// which is down could hold up. It is pure.
 func adoption(st *metalog.State, k *schema.Keyspace, anyDown bool) *schema.Change {
 	owners := st.Owners()
 	options := k.AutoOptions(owners.New)
 	fits, resizing := maps.Equal(options, k.Options), !maps.Equal(owners.Old, owners.New)
-	switch {
-	case st.Has(feature.AutoReplication) && (fits || resizing || !anyDown):
+	if fits || resizing || !anyDown {
 		return makeAutomatic(k.Name)
-	case resizing && !fits:
-		return &schema.Change{Op: schema.AlterKeyspace, Keyspace: k.Name, Class: k.Class, Replication: options}
 	}
 	return nil
 }

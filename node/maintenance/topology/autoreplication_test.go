@@ -7,13 +7,12 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // grownCluster has three nodes, and keyspaces without marks, as an earlier release has left them.
 func grownCluster(t *testing.T) *metalog.State {
-	st := &metalog.State{Catalog: schema.Empty(), Version: feature.AutoReplication.Since()}
+	st := &metalog.State{Catalog: schema.Empty()}
 	for i := range 3 {
 		n := vnodes.Node{DC: "east", State: vnodes.StateNormal, Tokens: []vnodes.Token{vnodes.Token(i)}}
 		st.Members = append(st.Members, metalog.Member{Node: n})
@@ -63,12 +62,9 @@ func TestAdoptionOfInternalKeyspaces(t *testing.T) {
 	if adoption(st, k, true) != nil || adoption(st, k, false).More.Factors != schema.FactorsAutomatic {
 		t.Error("the keyspace is to be marked once all nodes are up")
 	}
-	if st.Version--; adoption(st, k, false) != nil {
-		t.Error("a move begins during an upgrade")
-	}
 	st.Members[2].State = vnodes.StateLeaving
-	if ch := adoption(st, k, false); ch.Version() != 1 || ch.Replication["east"] != "2" {
-		t.Errorf("a decommission during an upgrade leads to %+v", ch)
+	if adoption(st, k, true) == nil {
+		t.Error("a decommission is to mark the keyspace although a node is down")
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 )
 
 const (
@@ -236,7 +235,7 @@ func (tm *Manager) WatchDatacenters(ctx context.Context) {
 		}
 		rank, proposes := tm.rankAmongActive(st)
 		ripe := watch.look(st, time.Now(), time.Duration(rank)*proposalStagger, tm.reachable)
-		if ripe == nil || !proposes || time.Since(started) < refillGrace || !st.Has(feature.Failover) {
+		if ripe == nil || !proposes || time.Since(started) < refillGrace {
 			run.Skip()
 			return nil
 		}

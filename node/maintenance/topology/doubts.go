@@ -109,9 +109,7 @@ func (rb *Rebuilder) askDoubts(ctx context.Context, n *vnodes.Node, r doubtsRequ
 	case <-ctx.Done():
 		return doubtsReply{}, ctx.Err()
 	}
-	if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Code == rpc.CodeNoHandler {
-		return doubtsReply{Rows: r.Rows}, nil // release 0.7.0 withholds nothing, and salvages nothing below the horizon
-	} else if err != nil {
+	if err != nil {
 		return doubtsReply{}, fmt.Errorf("from %s: %w", n.Address, err)
 	}
 	return reply, nil

@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -87,7 +86,7 @@ func (tm *Manager) recordGaps(ctx context.Context, st *metalog.State, failover b
 			}
 		}
 		report := schema.More{Log: &schema.LogChange{Lost: st.RingEpoch, LostStreams: streams, Time: tm.Clock.Now()}}
-		report.Log.MayReturn = failover && st.Has(feature.ReturningLosses) || anyAway && t.Log.Loss != nil && t.Log.Loss.MayReturn
+		report.Log.MayReturn = failover || anyAway && t.Log.Loss != nil && t.Log.Loss.MayReturn
 		change := &schema.Change{Op: schema.AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: report}
 		_, target, err := tm.Cluster.ProposeSchema(ctx, change)
 		if err == nil && target == (schema.Target{}) {

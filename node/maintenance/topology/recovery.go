@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -36,7 +35,7 @@ func DescribeRecovery(plan *metalog.Recovery) *api.Recovery {
 	out.Keyspaces = append(out.Keyspaces, lostKeyspaces(plan.Next, lost)...)
 	out.Datacenters = plan.Abandoned
 	for _, dc := range plan.Abandoned {
-		if plan.Before.Has(feature.Failover) && plan.Before.Ring.Status(dc) == vnodes.Active {
+		if plan.Before.Ring.Status(dc) == vnodes.Active {
 			out.SuggestFailover = true
 		}
 	}

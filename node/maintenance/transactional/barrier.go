@@ -26,10 +26,10 @@ const (
 	stepDeliver                               // that, and have no hints or logged batches left
 	stepRepair                                // repair the ranges whose first replica the member is
 	stepSettle                                // end the writes whose entries of global indexes are not above a floor
-	stepSeal                                  // refuse the writes of coordinators that lack the epoch; protocol version 16
-	stepDeliverAwaited                        // stepDeliver, but for the hints of members that are not awaited; likewise
-	stepNotePass                              // remember that a pass has ended; protocol version 17
-	stepVersion                               // report the version of a table; older releases answer that they lack the step
+	stepSeal                                  // refuse the writes of coordinators that lack the epoch
+	stepDeliverAwaited                        // stepDeliver, but for the hints of members that are not awaited
+	stepNotePass                              // remember that a pass has ended
+	stepVersion                               // report the version of a table
 )
 
 // question is the body of VerbBarrier. The answer is empty, or says in words why the step is not done yet.
@@ -37,7 +37,7 @@ const (
 //	| version u8 = 1 | step u8 | metadata epoch u64 | ring epoch u64 | storage id u32 | host ids, 16 each |
 //
 // Numbers are big-endian. For stepSettle, the floor takes the place of the ring epoch, and for stepNotePass the layout.
-// The host ids name the absent members; releases before protocol version 17 ignore them.
+// The host ids name the absent members.
 type question struct {
 	Version uint8
 	Step    barrierStep
@@ -46,7 +46,7 @@ type question struct {
 	Table   row.StorageID
 }
 
-// wantsClock, as the ring epoch of stepRounds, asks for this answer instead of an empty one. Releases before 0.8.0 ignore it.
+// wantsClock, as the ring epoch of stepRounds, asks for this answer instead of an empty one.
 //
 //	| 0 | a timestamp of the member's clock u64 |
 const (

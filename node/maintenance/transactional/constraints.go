@@ -13,21 +13,16 @@ import (
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // This file drives the builds of unique indexes and foreign keys, and has the statements that wait for them.
 
-func (k *Keeper) buildsOnline() bool { return feature.OnlineBuilds.In(k.Node.View().Version) }
-
 // reportStage reports the stage of the build of a hidden table.
 func (k *Keeper) reportStage(ctx context.Context, t *schema.Table, id row.StorageID, stage schema.UniqueStage) error {
 	report := schema.More{Txn: &schema.TxnChange{Advance: &schema.UniqueProgress{Claims: id, Stage: stage}}}
-	if k.buildsOnline() {
-		report.Txn.Builder, report.SQL = k.Self, &schema.SQLChange{Touch: stage == schema.UniqueScanning}
-	}
+	report.Txn.Builder, report.SQL = k.Self, &schema.SQLChange{Touch: stage == schema.UniqueScanning}
 	return k.propose(ctx, t, report)
 }
 
@@ -49,7 +44,7 @@ func (k *Keeper) drainRounds(ctx context.Context, t *schema.Table) error {
 // buildUnique takes the next step of a unique index's build.
 func (k *Keeper) buildUnique(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) error {
 	claims := x.Unique.Claims
-	if progress.claims != claims || x.Unique.Stage == schema.UniqueDraining || k.buildsOnline() && x.Unique.Builder != k.Self {
+	if progress.claims != claims || x.Unique.Stage == schema.UniqueDraining || x.Unique.Builder != k.Self {
 		return k.beginUnique(ctx, t, x, progress)
 	}
 	k.tellWaiters(t, x, func(w *IndexWaiter) { ctx = activity.WithProgress(ctx, w.progress) })
@@ -78,9 +73,6 @@ func (k *Keeper) beginUnique(ctx context.Context, t *schema.Table, x *schema.Ind
 		k.tellWaiters(t, x, func(w *IndexWaiter) { held = held || w.holds })
 		return !held
 	})
-	if err == nil && !k.buildsOnline() { // a successor of an older release takes UniqueScanning for the end of the barrier
-		err = k.drainRounds(ctx, t)
-	}
 	if err == nil {
 		err = k.reportStage(ctx, t, x.Unique.Claims, schema.UniqueScanning)
 	}
@@ -91,14 +83,6 @@ func (k *Keeper) beginUnique(ctx context.Context, t *schema.Table, x *schema.Ind
 }
 
 func (k *Keeper) claimPage(ctx context.Context, t *schema.Table, x *schema.Index, progress *scan) (done bool, _ error) {
-	checker := k.Executor.Constraints(ctx, nil)
-	if !k.buildsOnline() {
-		next, err := checker.ClaimRows(t, x, progress.after)
-		if err == nil {
-			progress.after = next
-		}
-		return next == nil, err
-	}
 	if progress.unique == nil {
 		if err := k.drainRounds(ctx, t); err != nil {
 			return false, err
@@ -113,7 +97,7 @@ func (k *Keeper) claimPage(ctx context.Context, t *schema.Table, x *schema.Index
 		}
 		return k.drainRounds(ctx, t)
 	}
-	return progress.unique.Step(checker, t, x)
+	return progress.unique.Step(k.Executor.Constraints(ctx, nil), t, x)
 }
 
 // buildReferences takes the next step of a foreign key's build.

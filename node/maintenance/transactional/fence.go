@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -63,13 +62,7 @@ type fence struct {
 
 func (f *fence) run(ctx context.Context) error {
 	// The drain comes first, so that the seals refuse no write of a member that takes part.
-	steps := []barrierStep{stepDrain, stepSeal, stepRounds}
-	if version := f.Log.State().Version; !feature.Barriers.In(version) {
-		return nil
-	} else if !feature.Seals.In(version) {
-		steps = []barrierStep{stepDrain, stepRounds}
-	}
-	for _, step := range steps {
+	for _, step := range []barrierStep{stepDrain, stepSeal, stepRounds} {
 		q := &question{Version: 1, Step: step, Epoch: f.table.Epoch, Table: f.table.Storage}
 		if step == stepRounds {
 			q.Ring = wantsClock
@@ -145,7 +138,7 @@ func (f *fence) checkReplicas() error {
 			}
 		}
 		level, required := consistency.Quorum, min(len(replicas), len(replicas)/2+1)
-		if f.table.ReadOnly && (f.table.MayGetPlainWrites() || !feature.AbsentFences.In(view.Version)) {
+		if f.table.ReadOnly && f.table.MayGetPlainWrites() {
 			level, required = consistency.All, len(replicas)
 		}
 		if present < required {

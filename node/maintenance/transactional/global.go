@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -163,7 +162,7 @@ type slowFloor struct {
 // is none, or if all members are up.
 func (k *Keeper) floorWithoutSome(ctx context.Context, t *schema.Table, f *slowFloor) (_ floor, err error) {
 	v, absent := k.Node.View(), k.down(t, allMembers)
-	if len(absent) == 0 || !feature.AbsentFences.In(v.Version) {
+	if len(absent) == 0 {
 		*f = slowFloor{}
 		return floor{}, nil
 	}

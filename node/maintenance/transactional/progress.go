@@ -15,7 +15,7 @@ import (
 )
 
 // sweepProgress lets one job's sweeps skip unchanged indexes, and resume after an error or a restart. It only decides
-// what is read, so losing it costs a sweep. It is stored as JSON in a system entry, which older releases ignore.
+// what is read, so losing it costs a sweep. It is stored as JSON in a system entry.
 type sweepProgress struct {
 	store     storeapi.System
 	key       string

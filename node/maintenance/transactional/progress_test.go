@@ -117,8 +117,8 @@ func TestTheVersionFollowsOtherMembers(t *testing.T) {
 	if keepers[1].started = keepers[1].started.Add(1); version() == before {
 		t.Error("a restart, which resets the store's counters, has left the version as it was")
 	}
-	pair.remote = func(in *rpc.Inbound) { in.Reply([]byte("unknown barrier step 9"), nil) }
+	pair.remote = func(in *rpc.Inbound) { in.Reply([]byte("the step is not done"), nil) }
 	if version() != 0 {
-		t.Error("the version is known although a member has an older release")
+		t.Error("the version is known although a member has not reported its own")
 	}
 }

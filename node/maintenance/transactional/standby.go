@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -77,7 +76,7 @@ func (k *Keeper) missing(v *view.View, t *schema.Table, who attendance, absent a
 		return err
 	}
 	for _, m := range k.attending(v, t, who) {
-		if absent.has(m.ID) && !feature.AbsentFences.In(v.Version) || !absent.has(m.ID) && !k.alive(m.ID) {
+		if !absent.has(m.ID) && !k.alive(m.ID) {
 			return downError(&m.Node)
 		}
 	}

@@ -1,8 +1,6 @@
 package peers
 
 import (
-	"errors"
-
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
@@ -10,19 +8,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-// withHistory starts the body of a VerbStatus that requests history; a timeline.Query in msgpack follows. Releases
-// without history ignore the body and send a plain Report. Unlike a new verb, which is held back until all members are
-// upgraded, this keeps the graphs working during a rolling upgrade.
+// withHistory starts the body of a VerbStatus that requests history; a timeline.Query in msgpack follows.
 const withHistory = "history"
 
 // maxHistoryAnswers bounds the requests for history that a node works on at once.
 const maxHistoryAnswers = 16
 
-// ErrNoHistory says that a member's release keeps no history.
-var ErrNoHistory = errors.New("the node runs a release that keeps no history")
-
 type historyAnswer struct {
-	History *timeline.Excerpt `msgpack:"history"`
+	History timeline.Excerpt `msgpack:"history"`
 }
 
 // answerHistory leaves the transport's goroutine, where other requests would wait behind it.
@@ -39,7 +32,7 @@ func (c *Client) answerHistory(in *rpc.Inbound, request []byte) {
 	}
 	c.Go(func() {
 		defer c.answering.Add(-1)
-		in.Reply(timeline.Marshal(historyAnswer{new(c.OwnHistory(q))}))
+		in.Reply(timeline.Marshal(&historyAnswer{c.OwnHistory(q)}))
 	})
 }
 
@@ -71,8 +64,5 @@ func (c *Client) History(of *vnodes.Node, q timeline.Query) (*timeline.Excerpt, 
 	if err := msgpack.Unmarshal(body, &answer); err != nil {
 		return nil, err
 	}
-	if answer.History == nil {
-		return nil, ErrNoHistory
-	}
-	return answer.History, nil
+	return &answer.History, nil
 }

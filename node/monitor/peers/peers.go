@@ -26,7 +26,7 @@ const Timeout = 2 * time.Second
 // AppliedTimeout bounds one query of whether a node has applied an epoch. The caller repeats the query.
 const AppliedTimeout = 5 * time.Second
 
-// withVitals is the body of a VerbStatus that requests the vitals too. Releases without vitals ignore it.
+// withVitals is the body of a VerbStatus that requests the vitals too.
 const withVitals = "vitals"
 
 // withLinks likewise requests the links.
@@ -63,7 +63,7 @@ type Report struct {
 	// Led is the ring of which the node has streamed the ranges that others of its datacenter copy from it.
 	Led uint64 `msgpack:"led,omitempty"`
 
-	// UnprovenClock is the opposite of clock.HLC.Proven, so that the clock of a release without it counts as proven.
+	// UnprovenClock is the opposite of clock.HLC.Proven.
 	UnprovenClock bool `msgpack:"unproven,omitempty"`
 	// DistrustedClock says that the node refuses writes because of its clock.
 	DistrustedClock bool `msgpack:"distrusted,omitempty"`
@@ -72,18 +72,18 @@ type Report struct {
 
 	Tablespaces []string `msgpack:"tablespaces,omitempty"` // their names, without the data directory
 
-	Links *Links `msgpack:"links,omitempty"` // where they are asked for, and the release has them
+	Links *Links `msgpack:"links,omitempty"` // where they are asked for
 
 	SilentDatacenters []string `msgpack:"silent,omitempty"` // those that auto_failover would withdraw
 
-	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for, and the release has them
+	Vitals *doctor.Vitals `msgpack:"vitals,omitempty"` // where they are asked for
 }
 
 // LoadParts are the main parts of a Report's Load, in bytes.
 type LoadParts struct {
 	Data      uint64 `msgpack:"data"`
 	CommitLog uint64 `msgpack:"log"`
-	Unflushed uint64 `msgpack:"unflushed,omitempty"` // 0 from an earlier release
+	Unflushed uint64 `msgpack:"unflushed,omitempty"`
 }
 
 // Disk is the disk usage in a Report.

@@ -332,8 +332,8 @@ func (w *Witness) ask(peer rpc.Peer) {
 			return
 		}
 		w.call(peer, witnessRequest{Before: math.MaxUint64}, func(body []byte, err error) {
-			if e, ok := errors.AsType[*rpc.RemoteError](err); ok && (e.Code == rpc.CodeNoHandler || e.Code == rpc.CodeInternal) {
-				err = nil // its release keeps no marks, or it cannot read them
+			if e, ok := errors.AsType[*rpc.RemoteError](err); ok && e.Code == rpc.CodeInternal {
+				err = nil // it cannot read its marks
 			}
 			w.answered(peer, forgotten, body, err)
 		})
