@@ -84,7 +84,8 @@ func newKit(t testing.TB, n int) *kit {
 		r.server = NewServer(ServerOptions{Store: engine, View: func() View { return *k.view.Load() }, Apply: r.apply,
 			Await:  func(_ context.Context, _ rpc.Peer, _ uint64, done func(error)) { done(context.DeadlineExceeded) },
 			Record: func(row.StorageID, []byte) error { return nil }, Suspect: func(vnodes.HostID) {},
-			Peer: func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address} }})
+			Stamp: func(row.StorageID, vnodes.Range) (Stamp, error) { return Stamp{}, nil },
+			Peer:  func(n *vnodes.Node) rpc.Peer { return rpc.Peer{ID: n.ID, Addr: n.Address} }})
 		r.server.Register(r.net)
 		k.nodes = append(k.nodes, r)
 	}
