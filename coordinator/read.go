@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -306,7 +305,7 @@ func (op *readOp) enough() (n int) {
 // ask sends the first requests: as many as the level needs.
 func (op *readOp) ask() {
 	op.bound()
-	op.r.omitDead(op.view, &op.spec)
+	op.r.omitDead(&op.spec)
 	enough := op.enough()
 	if !op.single {
 		op.spec.Count, op.spec.Local.Columns, op.spec.Local.Also = false, nil, nil // what differs between replicas is seen in rows only
@@ -462,9 +461,7 @@ func (r *replicaRead) remote(spec *storeapi.ReadSpec) {
 // allowReduction lets another node reduce its page. Digests still cover whole pages, so the reduced page is used only
 // if the replicas agree in every cell. Otherwise resolve requests whole pages, and only those are merged and repaired.
 func (op *readOp) allowReduction(m *message.ReadMessage) {
-	if feature.BundledScans.In(op.view.Version) {
-		m.Reduction, m.Compared = op.r.Reduction, !op.single
-	}
+	m.Reduction, m.Compared = op.r.Reduction, !op.single
 }
 
 // answered takes a remote answer, whose bytes are the transport's again when it returns.

@@ -320,9 +320,7 @@ func (n *instance) fatal(err error) {
 
 // checkSecurity compares a node that has no record of its protections with the other members, and writes the record.
 func (n *instance) checkSecurity(ctx context.Context, recorded bool) error {
-	if err := n.secretKeeper().Start(ctx); err != nil {
-		return err
-	}
+	n.secretKeeper().Start(ctx)
 	if !recorded && !n.security.RequiresLogin() {
 		var requireLogin []bool
 		for id, report := range n.peers.All(n.log.State()) {

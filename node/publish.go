@@ -66,7 +66,6 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 	view := before.Next(st.Epoch, st.Ring, st.Catalog)
 	view.Horizons = st.Horizons
 	view.Absences = st.Absences
-	view.Version = st.Version
 	if before.Catalog != nil && before.Catalog.Roles != st.Catalog.Roles {
 		n.cluster.traces.Disown(func(role string) bool { return !st.Catalog.Roles.Continues(before.Catalog.Roles, role) })
 	}
@@ -161,7 +160,7 @@ func (n *instance) followHorizons(last, st *metalog.State) {
 		if _, purged := st.Horizons.Tables[t.Storage]; purged {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
-		if st.Version >= metalog.PreviousVersion && purge.FreesExpired(st, t) {
+		if st.Version >= metalog.PreviousVersion && st.Catalog.MayFreeExpired(t) {
 			// Replicas must hide the same values. After clocks were set back they agree on Time, but not on Seconds,
 			// which stays ahead until a node restarts.
 			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Time()/1_000_000) })

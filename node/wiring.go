@@ -259,7 +259,7 @@ func (n *instance) extendCoordinator() {
 	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storeapi.Decided) }
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
-	n.cluster.locks = locks.New(&core.Options, n.cluster.protocolVersion, func() []vnodes.HostID { return n.log.State().Voters })
+	n.cluster.locks = locks.New(&core.Options, func() []vnodes.HostID { return n.log.State().Voters })
 }
 
 // serveTransport builds the parts that use the whole request path, and registers the remaining RPC handlers. Then the

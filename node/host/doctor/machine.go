@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -57,13 +56,10 @@ type Vitals struct {
 // shared are settings by which a cluster misbehaves if its nodes differ.
 var shared = []string{"authenticator", "authorizer", "auto_snapshot", "purge"}
 
-// onceShared are settings that older releases still compare.
-var onceShared = []string{"http_port", "native_transport_port"}
-
 // Machine reads the vitals that need no running node.
 func Machine(c *config.Config, fs disk.FS) *Vitals {
 	v, all := &Vitals{Shared: map[string]string{}}, c.Values()
-	for _, name := range slices.Concat(shared, onceShared) {
+	for _, name := range shared {
 		v.Shared[name] = all[name]
 	}
 	v.PlainPasswords = c.Authenticator == "PasswordAuthenticator" && c.ClientEncryption == "none" && !net.ParseIP(c.Listen).IsLoopback()

@@ -18,7 +18,6 @@ const MaxNodeSeries = 8
 const (
 	Answered = "ok"
 	NoAnswer = "no_answer"
-	TooOld   = "too_old" // its release keeps no history
 )
 
 // Series maps names to one value for each step. A value is nil where nothing is known.
@@ -40,7 +39,7 @@ type History struct {
 type HistoryNode struct {
 	HostID  string `json:"host_id"`
 	Address string `json:"address"`
-	Status  string `json:"status" enum:"ok,no_answer,too_old" doc:"too_old: its release keeps no history"`
+	Status  string `json:"status" enum:"ok,no_answer"`
 	Error   string `json:"error,omitempty"`
 	Series  Series `json:"series,omitempty" doc:"the node's own series, in clusters of up to 8 nodes"`
 }
