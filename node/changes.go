@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -42,8 +41,8 @@ func (c *cluster) reportLog(ctx context.Context, t *schema.Table, progress schem
 	return c.log.WaitFor(ctx, rpc.Peer{}, st.Epoch)
 }
 
-// withLogChange adds the time to a change that concerns a change log. While a node runs an older release, cdc = true
-// stays without effect, as it was then; the forms that are new are refused by the version gate.
+// withLogChange adds the time to a change that concerns a change log. In a keyspace with too few nodes for QUORUM,
+// Cassandra's form cdc = true stays without effect, so that a schema of Cassandra loads and its tables accept writes.
 func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.Change {
 	t, exists := c.Catalog().Table(ch.Keyspace, ch.Name)
 	logged := exists && t.Log != nil
@@ -53,12 +52,9 @@ func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.
 		sets = logged
 	case schema.CreateTable, schema.AlterTable:
 		if sets && !newForm && !logged && !c.canReachQuorum(ch.Keyspace) {
-			sets = false // earlier releases accepted this, and the table took writes at ONE
+			sets = false
 		}
-		if sets && !newForm && !logged && !feature.ChangeLogs.In(c.log.ClusterVersion()) {
-			sets = setsCDC(ch) && c.log.Require(ctx, feature.ChangeLogs.Since(), "A change log") == nil
-		}
-		sets = sets || logged && ch.RenamesTable() && feature.FormerNames.In(c.log.ClusterVersion())
+		sets = sets || logged && ch.RenamesTable()
 	default:
 		sets = false
 	}
@@ -170,8 +166,8 @@ func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *
 	case !c.canReachQuorum(t.Keyspace):
 		return fmt.Sprintf("The change log of %s waits, because the keyspace has too few nodes for QUORUM. "+
 			"Add nodes or lower its replication factor; writes fail once 1 GiB of them are waiting.", name)
-	case t.Log == nil:
-		return fmt.Sprintf("The option cdc has no effect until all nodes are upgraded. Then run ALTER TABLE %s WITH cdc = true.", name)
+	case t.Log == nil: // IF NOT EXISTS has found the table
+		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, migrationWait)
 	defer cancel()

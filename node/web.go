@@ -65,8 +65,7 @@ func (n *instance) newWeb(engine *query.Engine, authenticate security.Authentica
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")
 		},
 		Engine: engine, Memory: engine.Memory(), Catalog: engine.Catalog, Metrics: n.metricsHandler(), Logger: n.logger,
-		ClusterVersion: n.cluster.protocolVersion,
-		Ring:           func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
+		Ring: func(context.Context) (ringstatus.Ring, error) { return n.Status(), nil },
 		Ready: func() error {
 			switch {
 			case !n.ready.Load(), n.departure.active(), !n.snapshotsWork():

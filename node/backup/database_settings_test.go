@@ -11,11 +11,10 @@ func TestRestoreKeepsTheSettingsOfADatabase(t *testing.T) {
 	c.connect("system").do("CREATE DATABASE shop")
 	c.connect("shop").do("CREATE TABLE t (k int PRIMARY KEY)", "ALTER DATABASE shop SET allow_lost_updates = on",
 		`ALTER DATABASE shop SET search_path = "$user", "a, b", "default", public`, "ALTER DATABASE shop SET app.name = 'it''s'",
-		"ALTER DATABASE shop SET app.empty = ''", "ALTER DATABASE shop SET timezone = 'Asia/Tokyo'",
-		"ALTER DATABASE shop SET compatibility = 0.6")
+		"ALTER DATABASE shop SET app.empty = ''", "ALTER DATABASE shop SET timezone = 'Asia/Tokyo'")
 	c.mustCommand("backup", place)
 	c.mustCommand("restore", "--as", "copy", place, "shop")
-	if got, want := c.catalog().SettingsOf("copy"), c.catalog().SettingsOf("shop"); len(got) != 6 || !slices.Equal(got, want) {
+	if got, want := c.catalog().SettingsOf("copy"), c.catalog().SettingsOf("shop"); len(got) != 5 || !slices.Equal(got, want) {
 		t.Errorf("restored %q, want %q", got, want)
 	}
 }

@@ -87,7 +87,8 @@ func (r *restoring) enumsAndViews(k *schema.Keyspace) (list []securable) {
 	for _, name := range slices.Sorted(maps.Keys(k.SQLViews)) {
 		on := schema.TableResource(k.Name, name)
 		find := func(c *schema.Catalog) schema.Resource {
-			if c.SQLView(k.Name, name) != k.SQLViews[name] { // another query must not get its owner and its readers
+			// Another query must not get the view's owner and its readers.
+			if schema.Unmarked(c.SQLView(k.Name, name)) != schema.Unmarked(k.SQLViews[name]) {
 				return nil
 			}
 			return on

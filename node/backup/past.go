@@ -12,7 +12,6 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -415,10 +414,10 @@ func (r *restoring) pastRequest(l *timeline, names []string, left []*schema.Tabl
 	before, after := l.around(r.past.at)
 	asked := request{
 		id: r.ID + " as of " + timeText(r.past.at), backup: r.past.catalog, tables: r.tables, earlier: l.schemas[before].catalog,
-		of06: map[string]bool{},
+		from06: map[string]bool{},
 	}
-	for keyspace := range r.state.Catalog.Keyspaces {
-		asked.of06[keyspace] = !r.state.Has(feature.Meanings07)
+	for keyspace := range r.past.catalog.Keyspaces {
+		asked.from06[keyspace] = isFrom06(r.past.catalog, r.state.Version, keyspace)
 	}
 	for _, name := range orEverything(names) {
 		asked.whole = append(asked.whole, r.keyspacesNamed(name)...)

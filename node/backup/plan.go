@@ -27,8 +27,8 @@ type request struct {
 	absent  []string                    // describes their tables that cannot be restored
 	// earlier is set in a restore to a time, whose backup is the schema from after it. What only one has is not certain.
 	earlier *schema.Catalog
-	// of06 has the keyspaces whose backups were taken before an upgrade from release 0.6.0 was finished.
-	of06 map[string]bool
+	// from06 has the keyspaces for which isFrom06 holds.
+	from06 map[string]bool
 
 	passedOver map[*schema.Table]tableCopy // see selection
 
@@ -120,7 +120,6 @@ func (r *request) hasOneOwner() bool {
 type restorePlan struct {
 	asked         request
 	before, after []string          // the statements to run before and after the rows are written
-	last          []string          // those that change what GRANT and OWNER TO mean, and so follow the roles
 	outcome       *schema.Catalog   // the cluster's, after the statements
 	violated      map[string]bool   // those that have not created their unique index, because of the rows
 	byForm        map[string]string // by the statement that creates a unique index, the one with the equality of old releases

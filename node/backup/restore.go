@@ -90,9 +90,6 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	if err == nil && r.roles { // late, because views have owners and privileges too
 		err = r.restoreRoles(ctx)
 	}
-	if err == nil {
-		err = r.execute(ctx, r.last)
-	}
 	if err != nil && r.forMount {
 		return err
 	}
@@ -185,7 +182,6 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 	if err := cmp.Or(r.checkStandby(&ring), r.checkDown(&ring)); err != nil {
 		return err
 	}
-	r.fitCompatibility(byte(ring.ClusterVersion))
 	r.files = map[*schema.Table]bool{}
 	for _, from := range r.tables {
 		to := r.targets[from]

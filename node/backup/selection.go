@@ -12,7 +12,6 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -358,11 +357,11 @@ func (c *selection) request() request {
 	r := request{
 		id: newest.ID, origins: c.origins, whole: slices.Sorted(maps.Keys(c.whole)),
 		passedOver: c.passedOver, absent: c.unrestoredViews(),
-		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)}, of06: map[string]bool{},
+		backup: &schema.Catalog{Keyspaces: maps.Clone(newest.state.Catalog.Keyspaces)}, from06: map[string]bool{},
 	}
 	for keyspace, m := range c.definers {
 		r.backup.Keyspaces[keyspace] = m.state.Catalog.Keyspaces[keyspace]
-		r.of06[keyspace] = !m.state.Has(feature.Meanings07)
+		r.from06[keyspace] = isFrom06(m.state.Catalog, m.state.Version, keyspace)
 	}
 	r.tables = slices.SortedFunc(maps.Keys(c.origins), func(a, b *schema.Table) int {
 		return cmp.Or(strings.Compare(a.Keyspace, b.Keyspace), strings.Compare(a.Name, b.Name))

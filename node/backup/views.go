@@ -9,10 +9,16 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 var errOriginalNames = errors.New("with --as, views are restored only together with their whole keyspace")
+
+// isFrom06 is Catalog.IsFrom06 for a backup, whose cluster version may be from before the property was stored.
+func isFrom06(c *schema.Catalog, version byte, keyspace string) bool {
+	return c.IsFrom06(keyspace) || c.DatabaseOf(keyspace) != "" && !feature.Meanings07.In(version)
+}
 
 // createSQLViews plans the views of SQL in the restored keyspaces, in as many passes as they read each other. Those that
 // can't be made are told of.
@@ -23,8 +29,8 @@ func (p *planner) createSQLViews() {
 		for _, name := range slices.Sorted(maps.Keys(ks.SQLViews)) {
 			switch live := p.live.SQLView(ks.Name, name); {
 			case live == "":
-				left[ks.CreateSQLView(name)] = errOriginalNames
-			case live != ks.SQLViews[name]:
+				left[ks.CreateSQLView(name, p.from06[from])] = errOriginalNames
+			case schema.Unmarked(live) != schema.Unmarked(ks.SQLViews[name]):
 				p.note("View %s.%s differs from the one in the backup, and is left unchanged.", ks.Name, name)
 			}
 		}

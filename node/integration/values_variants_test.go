@@ -7,18 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/nodetest"
-	"github.com/nodedb/nodedb/query"
-	"github.com/nodedb/nodedb/query/cql/exec"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
 )
-
-// upgrading is a cluster in which a member runs a release without the exact types.
-type upgrading struct{ exec.Cluster }
-
-func (upgrading) ProtocolVersion() byte { return feature.ExactTypes.Since() - 1 }
 
 // want runs a statement on the PostgreSQL port. Its rows, its error and its warnings must contain a text.
 func (f *fixture) want(t *testing.T, statement, want string, params ...[]byte) {
@@ -42,26 +33,6 @@ func enter(t *testing.T, in namespace, create string) *fixture {
 	f.Exec(create)
 	f.postgres = f.connectPostgres(t, port)
 	return f
-}
-
-func TestNewValuesWaitForTheUpgrade(t *testing.T) {
-	f := enter(t, inDatabase, "CREATE DATABASE db")
-	var o query.Options
-	o.Exec.Guardrails = new(config.Default().Guardrails)
-	held := query.NewEngine(upgrading{f.Nodes[0].Engine().Executor().Cluster()}, o)
-	f.Exec("CREATE TABLE db.t (k int PRIMARY KEY, a int[])")
-	for statement, waits := range map[string]bool{
-		"INSERT INTO db.t (k, a) VALUES (1, [1, 2])":              false,
-		"INSERT INTO db.t (k, a) VALUES (2, [1, null])":           true,
-		`INSERT INTO db.t JSON '{"k": 3, "a": [null]}'`:           true,
-		`ALTER TABLE db.t ADD c text SQL TYPE 'text COLLATE "C"'`: true,
-		"ALTER TABLE db.t ADD v text SQL TYPE 'pg_catalog.json'":  true,
-	} {
-		_, err := held.Query(t.Context(), &query.Session{}, statement, &query.Params{Level: 1, Timestamp: query.NoTimestamp})
-		if (err != nil) != waits || waits && !strings.Contains(err.Error(), "finish the upgrade") {
-			t.Errorf("%s: %v", statement, err)
-		}
-	}
 }
 
 func TestColumnsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {

@@ -91,11 +91,8 @@ func For(c Client, n Namespace) Rules { return cells[c.Interface][c.Language][n]
 
 // Rules returns the client's rules of statements in a session with these settings, which may be nil.
 func (c Client) Rules(s *settings.Session) Rules {
-	switch {
-	case s.OwnDatabase() == "":
+	if s.OwnDatabase() == "" {
 		return For(c, Keyspace)
-	case s.Like06:
-		return For(c, Database) &^ Since07
 	}
 	return For(c, Database)
 }
@@ -104,19 +101,9 @@ func (c Client) Rules(s *settings.Session) Rules {
 // a client than that.
 func OfSession(s *settings.Session) Rules { return Client{InterfaceOf(s), SQL}.Rules(s) }
 
-// In reports whether a rule of tables holds in a keyspace, which may be nil. The rules of Since07 require Under.
+// In reports whether a rule of tables holds in a keyspace, which may be nil.
 func (r Rule) In(k *schema.Keyspace) bool {
 	return k != nil && (k.Place.Database != "" && Table[r].From == Database || k.SQL && Table[r].From == Schema)
-}
-
-// Under is In under the setting of the keyspace's database.
-func (r Rule) Under(c *schema.Catalog, keyspace string) bool {
-	return r.In(c.Keyspaces[keyspace]) && (!Since07.Has(r) || !Like06(c, keyspace))
-}
-
-// Like06 reports whether a keyspace belongs to a database with the setting compatibility = 0.6.
-func Like06(c *schema.Catalog, keyspace string) bool {
-	return c.CompatibilityOf(keyspace) == settings.Release06
 }
 
 // On is In for a table's keyspace. REQUIRES: the rule holds from Schema on, because a table doesn't know its database.

@@ -20,7 +20,7 @@ const (
 	PostgresFunctionErrors
 	TruncatedNames
 
-	// The rules of tables depend only on the table's keyspace: see Rule.In, Rule.On and Rule.Under.
+	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
 
 	SQLDefinitionsFirst
 	Transactional
@@ -49,11 +49,6 @@ const (
 
 	FirstOfTables = SQLDefinitionsFirst
 )
-
-// Since07 has the rules that changed what a correct program of release 0.6.0 does. They don't hold in a database with
-// the setting compatibility = 0.6, or before the upgrade from that release is finished.
-const Since07 Rules = 1<<NoUpserts | 1<<SQLComments | 1<<SQLTimestamps | 1<<PostgresInput | 1<<TruncatedNames |
-	1<<ExactTypes | 1<<LastingSequences | 1<<CopiedTypes | 1<<Privileges | 1<<FixedViews
 
 // Row says where a rule holds, and what it means to users.
 type Row struct {

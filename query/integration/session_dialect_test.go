@@ -131,27 +131,6 @@ func TestEveryDialectRule(t *testing.T) {
 	}
 }
 
-func TestCompatibilityTurnsRulesOff(t *testing.T) {
-	db := nodetest.Start(t)
-	db.Exec("CREATE DATABASE d; ALTER DATABASE d SET compatibility = 0.6")
-	c := connect(t, db.Nodes[0].Engine(), "d")
-	for rule, p := range probes {
-		if !dialect.Since07.Has(rule) {
-			continue
-		}
-		own := strings.NewReplacer("#", fmt.Sprint("t", rule)).Replace
-		c.script(own(p.setup))
-		got := strings.Join(c.script(own(p.act+"; "+p.check)), "; ")
-		if regexp.MustCompile(p.with).MatchString(got) || !regexp.MustCompile(p.without).MatchString(got) {
-			t.Errorf("%.30q holds: %.200q", dialect.Table[rule].With, got)
-		}
-	}
-	c.script("CREATE TABLE j (at timestamp PRIMARY KEY); INSERT INTO j VALUES ('2020-01-01')")
-	c.want("SELECT JSON at FROM j", `{"at": 1577836800000000}`)
-	c.want("SELECT current_setting('compatibility')", "0.6")
-	c.want("SET compatibility = 0.7", "55P02")
-}
-
 func TestUsersFunctionComesBeforeALaterBuiltInOne(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec("CREATE DATABASE d; CREATE TABLE d.t (v text PRIMARY KEY, a inet)")

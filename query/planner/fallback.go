@@ -64,7 +64,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	}
 	// An unknown name is usually a mistake, but may be an alias or one of SQL's functions.
 	maybeSQL := reason == dberr.UndefinedColumn || reason == dberr.UndefinedFunction || reason == dberr.UnsupportedRestriction
-	if !beyond && !maybeSQL && !callsOverloaded(parsed.Query) && !resemblesOverloaded.MatchString(text) {
+	if !beyond && !maybeSQL && !callsOverloaded(parsed.Query) {
 		return nil, refusal
 	}
 	p, err := sql.Prepare(text, parsed, s, keyspace, nil)
@@ -80,11 +80,6 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	}
 	return nil, refusal
 }
-
-// resemblesOverloaded matches the texts that earlier releases took for calls that only SQL has. They go on running as SQL, also
-// where the match spans unrelated parts of the query.
-var resemblesOverloaded = regexp.MustCompile(
-	`(?is)\bcast\s*\(\s*'[^']*'\s+as\s+(date|time)|\bround\s*\(.*,\s*-?\d+\s*\)|\bfloor\s*\([^,]*[*/][^,]*\)`)
 
 // callsOverloaded reports whether a query calls a function of both languages in a form that only SQL has.
 // REQUIRES: the query is also valid in CQL's grammar, which has no subqueries or joins.

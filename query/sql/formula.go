@@ -42,15 +42,6 @@ type Formula struct {
 	columns []*schema.Column // by their numbers in value
 }
 
-// IsNew reports whether releases before feature.NewFormulas cannot compute the formula.
-func (f *Formula) IsNew() (found bool) {
-	f.value.Replace(func(e *eval.Expr) *eval.Expr {
-		found = found || e.Collation.Name != "" || slices.Contains([]string{"digest", "hmac", "host"}, e.Op)
-		return nil
-	})
-	return found
-}
-
 // Literal is a string in an expression that stands for a time, or for bytes and has 0x.
 type Literal struct {
 	At, End  int

@@ -287,7 +287,7 @@ func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgc
 			v.Reads = append(v.Reads, read)
 		}
 	}
-	v.Query = syntax.WithoutComments(k.SQLViews[name])
+	v.Query = syntax.WithoutComments(schema.Unmarked(k.SQLViews[name]))
 	source := "CREATE VIEW v " + v.Query
 	st, bad := syntax.Parse(source)
 	if bad != nil {

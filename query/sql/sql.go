@@ -133,6 +133,7 @@ type binder struct {
 	labels    *labelFinder            // nil unless a label of an enum is to be renamed
 	literals  map[*eval.Expr]*Literal // the strings of a formula or of a new view
 	inSchema  bool                    // the text is an expression of a table's schema
+	cqlInput  bool                    // the text is a view for which schema.HasCQLInput holds
 	timed     bool                    // it has asked for the time
 }
 

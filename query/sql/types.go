@@ -94,6 +94,9 @@ func (b *binder) convert(e *eval.Expr, t *types.Type) *eval.Expr {
 		eval.FailAs(sqlstate.CannotCoerce,
 			"%s is of type %s and cannot be cast to %s", e, eval.TypeName(e.Type), eval.TypeName(t))
 	}
+	if (b.cqlInput || b.inSchema) && cast != e { // a stored text means the same in every session
+		return eval.WithCQLInput(cast)
+	}
 	return cast
 }
 

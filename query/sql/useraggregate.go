@@ -15,8 +15,8 @@ import (
 // functions with these names before there were built-in ones.
 var Overridable = wordSet("first last rate increase locf interpolate digest hmac " + gapfillName + " " + sharedNames)
 
-// sharedNames were users' names in release 0.6.0 and built-in ones in 0.7.0. So the built-in function still gets the
-// calls that the user's function does not accept.
+// sharedNames may mean a user's function in one stored view, and the built-in one in another. So the built-in function
+// gets the calls that the user's function does not accept.
 const sharedNames = "host has_sequence_privilege json_to_record jsonb_to_record json_to_recordset jsonb_to_recordset " +
 	"json_populate_record jsonb_populate_record json_populate_recordset jsonb_populate_recordset"
 

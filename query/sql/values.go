@@ -19,7 +19,7 @@ func (b *binder) inputOf() eval.Input {
 	if b.inSchema {
 		return eval.Input{Zone: b.zone()}
 	}
-	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.PostgresInput), Client: &b.Cautions}
+	return eval.Input{Zone: b.zone(), Strict: b.has(dialect.PostgresInput) && !b.cqlInput, Client: &b.Cautions}
 }
 
 // parseLiteral reads a string as a value. In stored texts 0x is hexadecimal, as it was when the oldest were written. A

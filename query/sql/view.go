@@ -51,9 +51,10 @@ func (b *binder) changeView(st *syntax.Statement) {
 	// A view that another role has created since is not replaced, because needsToReplace has not seen its owner.
 	isNew := b.schema.Catalog.HasPrivileges(keyspace) && b.schema.Catalog.SQLView(keyspace, v.Name) == ""
 	ch.Op, ch.More.Replace = schema.CreateSQLView, v.Replace && !isNew
-	ch.Options = map[string]string{schema.DefinitionOption: b.source[v.Definition:st.End]}
+	definition := b.schema.Catalog.DefinitionToStore(keyspace, b.source[v.Definition:st.End])
+	ch.Options = map[string]string{schema.DefinitionOption: definition}
 	seen := map[string]bool{}
-	for _, f := range b.defined(keyspace, st).fields {
+	for _, f := range b.defined(keyspace, st, definition).fields {
 		if seen[f.name] {
 			eval.FailAs(sqlstate.DuplicateColumn, "a view can't have two columns named %s", f.name)
 		}
@@ -74,14 +75,16 @@ func (b *binder) readsTemporary(q *syntax.Query) bool {
 }
 
 // defined binds the query of a CREATE VIEW. Its names are those of the view's keyspace, whatever surrounds it.
-func (b *binder) defined(keyspace string, st *syntax.Statement) relation {
+// definition is the view as the catalog stores it.
+func (b *binder) defined(keyspace string, st *syntax.Statement, definition string) relation {
 	name := quote(keyspace, st.View.Name)
 	if slices.Contains(b.within, name) {
 		eval.Failf("a view cannot reference itself")
 	}
 	defer b.inside(keyspace)()
-	defer func(within []string) { b.within = within }(b.within)
+	defer func(within []string, cqlInput bool) { b.within, b.cqlInput = within, cqlInput }(b.within, b.cqlInput)
 	b.within = append(b.within, name)
+	b.cqlInput = schema.HasCQLInput(definition, b.schema.Catalog.IsFrom06(keyspace))
 	r := b.query(st.Query, &scope{})
 	b.at = st.View.At
 	b.noteAliased(r.fields[:min(len(r.fields), len(st.View.Columns))])
@@ -118,7 +121,7 @@ func (b *binder) stored(k *schema.Keyspace, name string) (r relation, err error)
 	if bad != nil {
 		return r, bad
 	}
-	return b.defined(k.Name, st), nil
+	return b.defined(k.Name, st, k.SQLViews[name]), nil
 }
 
 func viewSource(name, definition string) string {

@@ -15,7 +15,9 @@ import (
 // Under dialect.FixedViews, a view also keeps the columns that it reads without naming them, as * and NATURAL do.
 // This file has the further pins for that; viewnames.go explains pins.
 
-func (v viewName) isFixed(c *schema.Catalog) bool { return dialect.FixedViews.Under(c, v.keyspace) }
+func (v viewName) isFixed(c *schema.Catalog) bool {
+	return dialect.FixedViews.In(c.Keyspaces[v.keyspace])
+}
 
 // innerFirst sorts views so that a fixed view comes before the views that read it.
 func innerFirst(s *plan.Schema, views []viewName) []viewName {

@@ -56,6 +56,7 @@ func (uses *tableUses) rewrite(source string, with func(tableUse) string) string
 func (b *binder) withSchemas(st *syntax.Statement, keyspace string) *syntax.Statement {
 	trial := newBinder(b.source, b.schema, b.plan.Session)
 	trial.tables = &tableUses{}
+	trial.cqlInput = schema.HasCQLInput(b.source[st.View.Definition:], false)
 	defer func() { b.at = trial.at }()
 	trial.query(st.Query, &scope{})
 	b.source = trial.tables.rewrite(b.source, func(use tableUse) string {

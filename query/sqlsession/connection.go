@@ -21,7 +21,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -109,7 +108,6 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	s := &settings.Session{User: cmp.Or(client.Identity, o.User), PID: o.PID, Postgres: o.PID != 0 || o.Entered}
 	s.Database = cmp.Or(o.Database, settings.DefaultDatabase)
 	s.InDatabase = e.Catalog().HasDatabase(s.Database)
-	s.Like06 = s.InDatabase && (!e.Executor().Has(feature.Meanings07) || dialect.Like06(e.Catalog(), s.Keyspace(dbname.Public)))
 	s.Temporary, c.releaseTemporary = e.Drafts().NewTemporary()
 	s.Values = map[string]string{settings.SessionAuthorization: s.User}
 	if e.IsSuperuser(client.Identity) {

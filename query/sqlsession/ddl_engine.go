@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -69,7 +68,7 @@ func (d ddlEngine) Expect(step, next *schema.Change) error {
 	if d.engine.Draft() != nil {
 		return d.engine.Draft().Expect(step)
 	}
-	if next != nil && d.Has(feature.Expectations) {
+	if next != nil {
 		next.SQL().Expects = append(next.SQL().Expects, step.Append(nil))
 	}
 	return nil
@@ -94,8 +93,6 @@ func (d ddlEngine) Timestamp() int64 { return d.engine.Executor().Cluster().Time
 func (d ddlEngine) LastDeletion(ctx context.Context, write *plan.Plan, params *exec.Params) (int64, error) {
 	return d.engine.Executor().LastDeletion(ctx, write, params)
 }
-
-func (d ddlEngine) Has(f feature.Feature) bool { return d.engine.Executor().Has(f) }
 
 func (d ddlEngine) Sequences() *sequence.Sequences { return d.engine.Executor().Sequences() }
 
@@ -142,7 +139,7 @@ func (d ddlEngine) BuildReferences(ctx context.Context, p *exec.Params, l *schem
 		return false, err
 	}
 	// Whoever completes the references later reads only committed rows.
-	if t := d.session.defining; l.NotValid && d.Has(feature.OnlineBuilds) && !t.buffer.PendingIn(l.Child) && !t.draft.Stages(l.Child) {
+	if t := d.session.defining; l.NotValid && !t.buffer.PendingIn(l.Child) && !t.draft.Stages(l.Child) {
 		if small, err := c.IsSmall(l.Child); err != nil || !small {
 			return err == nil, err
 		}

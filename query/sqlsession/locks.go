@@ -19,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -166,7 +165,7 @@ func (l locker) awaitWriters(ctx context.Context, p *plan.Plan) error {
 	may, exclusive := exclusiveKinds[p.Kind]
 	mode := locks.Sole
 	body, isSQL := p.Body.(*ddl.Statement)
-	concurrent := isSQL && l.isConcurrent(body) && l.session.Transaction.isOneStatement()
+	concurrent := isSQL && body.Concurrently && l.session.Transaction.isOneStatement()
 	if _, unique := readsRows(p); unique && p.Kind == "CREATE INDEX" && !concurrent {
 		may, exclusive, mode = schema.MayAlter, true, locks.SoleWriter
 	} else if p.Kind == "CREATE INDEX" { // it takes turns with schema changes, but not with writers
@@ -205,15 +204,11 @@ func (t *Transaction) isOneStatement() bool {
 	return t != nil && !t.Block && t.Alone && t.buffer == nil
 }
 
-func (l locker) isConcurrent(body *ddl.Statement) bool {
-	return body.Concurrently && l.engine.Executor().Has(feature.OnlineBuilds)
-}
-
 // beforeBuild returns the step after which no open transaction has written a table without knowing its new unique index.
 // CONCURRENTLY waits for those. Other statements have kept them out so far, and now let them in.
 func (l locker) beforeBuild(ctx context.Context, body *ddl.Statement) constraints.BeforeBuild {
 	return func(t *schema.Table) error {
-		if l.isConcurrent(body) {
+		if body.Concurrently {
 			activity.ProgressOf(ctx).Phase("waiting for writers before build", 0)
 			return transaction.LockError(l.owner.AwaitWriters(ctx, t, lockTimeout(l.session)), `relation "`+t.Name+`"`)
 		}

@@ -110,7 +110,7 @@ func (t *Transaction) defineInDraft(
 	if inRounds || discards(planned) || !isAboutPlain(planned, e.Catalog()) {
 		t.beginDraft(e)
 	}
-	if e = t.Engine(e); !inRounds || t.draft == nil {
+	if e = t.Engine(e); !inRounds {
 		if err := t.exposeRows(ctx, e, s, planned, p.Level); err != nil {
 			return nil, err
 		}
@@ -124,7 +124,7 @@ func (t *Transaction) defineInDraft(
 	buffer := t.openBuffer(t.Engine(e))
 	e = t.Engine(e)
 	before, stored, run := e.Catalog(), e.Executor().Cluster().Catalog(), t.runOutside
-	if inRounds && t.draft != nil {
+	if inRounds {
 		run = t.runSteps
 	}
 	var res *exec.Result
@@ -239,9 +239,7 @@ func (t *Transaction) lockAltered(
 			unread = append(unread, id)
 			continue
 		}
-		if t.beginDraft(e); t.draft == nil {
-			break
-		}
+		t.beginDraft(e)
 		if err := t.draft.Lock(ctx, draft.ToAlter, table.Keyspace, table.Name); err != nil {
 			return nil, nil, exec.WireError(err)
 		}

@@ -20,7 +20,7 @@ func (e *edit) linkCompanions() {
 	}
 }
 
-// following returns the companions that a RENAME, TRUNCATE or DROP of a table includes. Before feature.Companions, that
+// following returns the companions that a RENAME, TRUNCATE or DROP of a table includes. Before cluster version 16, that
 // was only its rollup table.
 func (k *Keyspace) following(t *Table, ch *Change) []*Table {
 	all := k.companions(t)

@@ -106,8 +106,8 @@ func readHistory(name, value string) (string, error) {
 	return formatSpan(keep), nil
 }
 
-// LogOptions reports whether a change sets an option of the change log, and whether it does so in a form that releases
-// before feature.ChangeLogs refuse.
+// LogOptions reports whether a change sets an option of the change log, and whether it does so in a form that
+// Cassandra lacks.
 func (c *Change) LogOptions() (sets, newForm bool) {
 	cdc, setsCDC := c.Options[OptionCDC]
 	_, setsHistory := c.Options[OptionHistory]

@@ -16,7 +16,7 @@ import (
 //     unless it is renamed by itself.
 //  2. A companion has the name CompanionName, and the columns that its owner needs. A table with both and without a
 //     PartOf counts as the companion, and the next change in its keyspace records that (linkCompanions). So DESCRIBE's
-//     output and backups need only CREATE TABLE, and catalogs from before feature.Companions migrate.
+//     output and backups need only CREATE TABLE, and catalogs from before cluster version 16 migrate.
 //  3. RENAME, TRUNCATE and DROP of an owner include its companion, in one entry of the metadata log.
 //  4. The summaries of a masked column are masked (inheritMasks), and ALTER TABLE of a companion leaves what its owner
 //     needs (CheckCompanionChange).

@@ -6,9 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sync"
 
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/trie"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -196,9 +194,6 @@ func (c *Catalog) seal() {
 		c.size += c.summary.moreBytes
 	}
 	c.Digest = nameUUID(append(c.appendHeader(nil, 0), c.summary.digest[:]...))
-	if c.wholeHash == nil { // else only the roles have changed
-		c.wholeHash = sync.OnceValue(func() [16]byte { return nameUUID(c.appendKeyspaces(nil, c.version())) })
-	}
 	c.link()
 	c.hideDrafts()
 }
@@ -209,15 +204,6 @@ func nameUUID(name []byte) [16]byte {
 	id[6] = id[6]&0x0f | 0x30
 	id[8] = id[8]&0x3f | 0x80
 	return id
-}
-
-// Version returns the schema_version that a node reports at a cluster version. It is equal on all nodes with this schema.
-// Older releases report a hash of the catalog's bytes, so that is computed for as long as a member may run one of them.
-func (c *Catalog) Version(cluster byte) [16]byte {
-	if feature.SchemaDigest.In(cluster) || c.wholeHash == nil {
-		return c.Digest
-	}
-	return c.wholeHash()
 }
 
 // ChangesSince yields the two versions of each stored table, hidden ones included, that differs from an earlier catalog.

@@ -1,12 +1,10 @@
 package schema
 
 import (
-	"crypto/md5"
 	"fmt"
 	"slices"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -16,14 +14,9 @@ func numbered(i int) Change {
 	return ch
 }
 
-func TestOlderClustersGetTheHashOfTheBytes(t *testing.T) {
+func TestANewTableChangesTheDigest(t *testing.T) {
 	c := apply(t, Empty(), simple("ks"), flights("ks"))
-	want := md5.Sum(c.Append(nil))
-	want[6], want[8] = want[6]&0x0f|0x30, want[8]&0x3f|0x80
-	if got := c.Version(feature.SchemaDigest.Since() - 1); got != want {
-		t.Errorf("version %x, but older nodes report %x", got, want)
-	}
-	if next := apply(t, c, numbered(1)); next.Version(feature.SchemaDigest.Since()) == c.Version(feature.SchemaDigest.Since()) {
+	if next := apply(t, c, numbered(1)); next.Digest == c.Digest {
 		t.Error("a new table has not changed the version")
 	}
 }

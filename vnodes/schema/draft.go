@@ -99,8 +99,8 @@ const (
 	// PublishTables moves the tables of Staging to the change's keyspace. If the change has an ID, they replace the
 	// tables that they are copies of.
 	PublishTables
-	// RenameIndex renames the index or materialized view Index.Name of the change's table to To. With Values, which
-	// requires feature.OnlineBuilds, a unique index becomes a constraint.
+	// RenameIndex renames the index or materialized view Index.Name of the change's table to To. With Values,
+	// a unique index becomes a constraint.
 	RenameIndex
 	// PublishKeyspace makes the change's keyspace, which BeginDraft has created, an ordinary one.
 	PublishKeyspace
@@ -109,7 +109,7 @@ const (
 	ExpectEnum
 	// ExpectTable changes nothing. It fails unless the change's table has Epoch, if that is not 0.
 	ExpectTable
-	// ReserveRows replaces Draft.Reserved with Layers. It requires feature.ReservedRows.
+	// ReserveRows replaces Draft.Reserved with Layers.
 	ReserveRows
 )
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -35,9 +34,6 @@ func TestEmptyKeys(t *testing.T) {
 		}
 		if values, err := of.SplitPartitionKey(nil, key); err != nil || values[0] == nil || len(values[0]) > 0 {
 			t.Errorf("%s: read back as %q, %v", name, values, err)
-		}
-		if of.CheckWrittenKey(key, func() byte { return feature.EmptyKeys.Since() - 1 }) == nil {
-			t.Errorf("%s: accepted during an upgrade", name)
 		}
 		if _, err := of.PartitionKeyOf([][]byte{[]byte(emptyBlobKey)}); err == nil {
 			t.Errorf("%s: the placeholder was accepted as a value", name)

@@ -39,7 +39,7 @@ type ForeignKey struct {
 	Deferrable, Deferred bool
 	NotValid             bool // older rows may lack their parent
 
-	// Building says that older rows may lack their entries in References. It requires feature.OnlineBuilds.
+	// Building says that older rows may lack their entries in References.
 	Building bool `msgpack:",omitempty"`
 }
 

@@ -58,13 +58,18 @@ func (k *Keyspace) SortedProperties() (list []Property) {
 	return list
 }
 
+// DeclaredProperties returns those of SortedProperties that a statement can set.
+func (k *Keyspace) DeclaredProperties() []Property {
+	return slices.DeleteFunc(k.SortedProperties(), func(p Property) bool { return p.Key == compatibility06.Key })
+}
+
 // SettingsOf returns the names and values with which the sessions of a database begin, in the order of the names.
 func (c *Catalog) SettingsOf(database string) (list [][2]string) {
 	if !c.HasDatabase(database) {
 		return nil
 	}
 	for key, text := range c.Keyspaces[dbname.Keyspace(database, dbname.Public)].Properties {
-		if key.Kind == DatabaseSetting {
+		if key.Kind == DatabaseSetting && key != compatibility06.Key {
 			list = append(list, [2]string{key.Name, strings.TrimPrefix(text, key.Name+"=")})
 		}
 	}

@@ -23,7 +23,7 @@ const (
 	MayUnmask
 	MaySelectMasked
 
-	// These are granted only in databases, from feature.Privileges on.
+	// These are granted only in databases.
 
 	MayInsert
 	MayUpdate
@@ -284,7 +284,7 @@ func (a *Access) Holds(p Permissions, r Resource) bool {
 //	| name | hash | flags: bit 0 login, 1 superuser, 2 keys | member of: count, names | granted: count, then by name | resource | permissions | |
 //
 // With bit 2, which requires version 13, the numbers of the role's access keys follow the flags.
-// From feature.Privileges on, one of the roles may be PublicRole, and permissions may be beyond CQLPermissions.
+// One of the roles may be PublicRole, and permissions may be beyond CQLPermissions.
 func (r *Roles) append(dst []byte) []byte {
 	dst = appendNumber(dst, len(r.all()))
 	for _, name := range slices.Sorted(maps.Keys(r.all())) {

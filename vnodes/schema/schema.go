@@ -325,9 +325,8 @@ type Catalog struct {
 	// The rest is set by seal.
 	sealed    bool
 	byStorage trie.Map[row.StorageID, *Table]
-	size      int             // of Append's bytes
-	lacks     Mark            // that no table has
-	wholeHash func() [16]byte // see Version
+	size      int  // of Append's bytes
+	lacks     Mark // that no table has
 	links     func() *links
 }
 

@@ -14,7 +14,7 @@ type Shape struct {
 	NullsEqual bool        `msgpack:",omitempty"` // NULLS NOT DISTINCT
 	Method     string      `msgpack:",omitempty"` // after USING, if it is not btree
 
-	// Of a unique index, from feature.KeysByValue on:
+	// Of a unique index:
 	Primary              bool `msgpack:",omitempty"` // see Table.PrimaryIndex
 	Deferrable, Deferred bool `msgpack:",omitempty"`
 	ByValue              bool `msgpack:",omitempty"` // the keys of its claims come from HashByValue

@@ -24,7 +24,7 @@ import (
 // The first byte is the version: 15, laid out as 14, where a column has a missing value. It may have no service levels.
 // 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
 // 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
-// or is Provisional, or a bucket has rules, or a role has a list of access keys, or there is what feature.Constraints names:
+// or is Provisional, or a bucket has rules, or a role has a list of access keys, or there are SQL's constraints, enums, sequences or databases:
 // then a keyspace ends with | 0 |, | 1 | Draft | or | 2 | keyspaceMore |.
 // 12, laid out as 9, where a table is ordered, or has a change log or the option dynamodb.
 // 11, laid out as 9, where a table has a global index.

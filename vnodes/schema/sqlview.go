@@ -24,9 +24,13 @@ func (c *Catalog) SQLView(keyspace, name string) string {
 	return ""
 }
 
-// CreateSQLView is the statement that makes a view, as DESCRIBE prints it.
-func (k *Keyspace) CreateSQLView(name string) string {
-	return "CREATE VIEW " + types.QuoteName(k.Name) + "." + types.QuoteName(name) + " " + k.SQLViews[name] + ";"
+// CreateSQLView is the statement that makes a view, as DESCRIBE prints it. from06 is Catalog.IsFrom06 of the keyspace.
+func (k *Keyspace) CreateSQLView(name string, from06 bool) string {
+	definition := Unmarked(k.SQLViews[name])
+	if HasCQLInput(k.SQLViews[name], from06) {
+		definition = withMark(definition, cqlInputMark)
+	}
+	return "CREATE VIEW " + types.QuoteName(k.Name) + "." + types.QuoteName(name) + " " + definition + ";"
 }
 
 func (e *edit) createSQLView() (Target, error) {

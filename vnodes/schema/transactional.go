@@ -22,7 +22,7 @@ type TxnChange struct {
 	// Unique are the indexes of a CreateTable, or the one of a CreateIndex.
 	Unique []UniqueDef
 	// Builder is the node that builds the index of a CreateIndex, for as long as it is up. With Advance it is the
-	// node that reports, from feature.OnlineBuilds on. UniqueScanning makes that node the builder, and only the builder
+	// node that reports. UniqueScanning makes that node the builder, and only the builder
 	// can report UniqueReady.
 	Builder [16]byte
 	// Ready makes the index of a CreateIndex ready at once. Its transaction writes the claims. From version 16 on.

@@ -87,16 +87,6 @@ func (t *Type) AllowsNulls() bool {
 	return t.Kind == Tuple || t.Kind == UDT || t.IsArray() || t.IsStoredArray()
 }
 
-// HasNull reports whether a valid value has a null element or field.
-func (t *Type) HasNull(value []byte) bool {
-	for it := t.Elements(value); it.Next(); {
-		if it.Value() == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // DeclaredAs returns the variant of a column's stored type that its SQL type implies. sqlType is spelled as by
 // PostgreSQL's format_type. The result is t itself if nothing changes.
 func (t *Type) DeclaredAs(sqlType string) *Type {

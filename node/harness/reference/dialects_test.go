@@ -18,24 +18,17 @@ func dialectsPage() string {
 	p.table("## Statements", "These rules go by the database that the session has entered, whichever tables a statement names. "+
 		"The shell and HTTP count as PostgreSQL clients once they name a database. "+
 		"Otherwise the shell counts as HTTP, except in a transaction or with the language `sql`.", "rule", "clients", "where", "otherwise")
-	for i, r := range dialect.Table[:dialect.FirstOfTables] {
-		p.row(r.With, clientsOf(r), whereHolds(dialect.Rule(i)), r.Without)
+	for _, r := range dialect.Table[:dialect.FirstOfTables] {
+		p.row(r.With, clientsOf(r), namespaces[r.From], r.Without)
 	}
 	p.table("## Tables", "These rules go by the table's namespace, for every client.", "rule", "where", "otherwise")
-	for i, r := range dialect.Table[dialect.FirstOfTables:] {
-		p.row(r.With, whereHolds(dialect.FirstOfTables+dialect.Rule(i)), r.Without)
+	for _, r := range dialect.Table[dialect.FirstOfTables:] {
+		p.row(r.With, namespaces[r.From], r.Without)
 	}
 	return p.String()
 }
 
 var namespaces = []string{dialect.Keyspace: "everywhere", dialect.Schema: "schemas and databases", dialect.Database: "databases"}
-
-func whereHolds(rule dialect.Rule) string {
-	if dialect.Since07.Has(rule) {
-		return "databases without [`compatibility = 0.6`](../operating/upgrades.md#databases-from-060)"
-	}
-	return namespaces[dialect.Table[rule].From]
-}
 
 func clientsOf(r dialect.Row) string {
 	interfaces := []string{

@@ -73,7 +73,6 @@ func (r *productRun) needDatabase() *productApp {
 	a.hasDatabase = true
 	r.heal()
 	r.readIn(appDatabase, r.usable()[0], "%s", pressTables)
-	r.readIn(appDatabase, r.usable()[0], "ALTER DATABASE %s SET compatibility = 0.7", appDatabase)
 	if r.allowsLostUpdates() {
 		r.readIn(appDatabase, r.usable()[0], "ALTER DATABASE %s SET allow_lost_updates = on", appDatabase)
 	}

@@ -3,7 +3,6 @@ package exec
 import (
 	"fmt"
 
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -12,17 +11,6 @@ import (
 // the client, or "".
 func (x *Executor) markFactors(ch *schema.Change) (warning string) {
 	mode := &ch.More.Factors
-	if !x.Has(feature.AutoReplication) {
-		if ch.Op != schema.CreateKeyspace {
-			return "" // the metadata log refuses the option, and names the nodes to upgrade
-		}
-		if *mode == schema.FactorsAutomatic && ch.More.SQL == nil { // SQL has its own notice
-			warning = fmt.Sprintf("Keyspace %s has a fixed replication factor, because the upgrade is not finished. "+
-				"Afterwards, run: nodedb replication %[1]s", ch.Keyspace)
-		}
-		*mode = schema.FactorsUnmarked
-		return warning
-	}
 	if ch.Class == "" || *mode != schema.FactorsUnmarked {
 		return ""
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -111,11 +110,6 @@ func (x *Executor) buffers() bool {
 	return ok && !b.Direct()
 }
 
-// buffersAll reports whether that stays so for any number of writes to transactional tables.
-func (x *Executor) buffersAll() bool {
-	return x.buffers() && x.Has(feature.Drafts)
-}
-
 // WireError gives an error of the coordinator its code.
 func WireError(err error) *wire.Error {
 	e, _ := errors.AsType[*wire.Error](ClientError(transactionError(err, splitAdvice)))
@@ -144,7 +138,7 @@ func (w *RowWriter) TryFill(t *schema.Table, how Filling) bool {
 
 // insertNew writes rows that must not exist, in a round for each partition. It counts them.
 func (w *RowWriter) insertNew(r *request, writes []coordinator.Write) error {
-	if len(writes) == 1 || w.x.buffersAll() {
+	if len(writes) == 1 || w.x.buffers() {
 		return w.insertRows(r, writes)
 	}
 	var partitions [][]coordinator.Write

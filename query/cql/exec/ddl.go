@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/udf"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -31,7 +30,9 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 			return nil, invalid("%s", c.At("BODY", "The body does not compile: "+err.Error()))
 		}
 	}
-	r.recordOrder(&ch)
+	if ch.Op == schema.CreateTable {
+		ch.SQL() // so that the table records the order of its columns
+	}
 	r.askForSorted(&ch)
 	if c.AssignID {
 		ch.ID = r.x.sources.Timeuuid()
@@ -42,7 +43,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if c.Ignored {
 		return ignoredChange(c, ch)
 	}
-	if len(ch.Dropped) > 0 && ch.More.Drop == nil && r.x.Has(feature.DroppedColumns) {
+	if len(ch.Dropped) > 0 && ch.More.Drop == nil {
 		ch.More.Drop = &schema.Drop{Timestamp: r.x.cluster.Timestamp()}
 	}
 	fixed := r.x.markFactors(&ch)
@@ -168,7 +169,7 @@ func expand(given map[string]string, nodes []systables.NodeInfo) map[string]stri
 // askForSorted has a change make its indexes sorted where they can be.
 func (r *request) askForSorted(ch *schema.Change) {
 	k, ok := r.x.Catalog().Keyspace(ch.Keyspace)
-	if !ok || !dialect.SortedIndexes.In(k) || !r.x.Has(feature.SortedIndexes) {
+	if !ok || !dialect.SortedIndexes.In(k) {
 		return
 	}
 	switch t := k.Tables.Get(ch.Name); {

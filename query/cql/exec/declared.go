@@ -3,16 +3,8 @@ package exec
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
-
-// recordOrder makes a new table record the order of its columns, unless a member could not follow that.
-func (r *request) recordOrder(ch *schema.Change) {
-	if ch.Op == schema.CreateTable && r.x.Has(feature.DeclaredOrder) {
-		ch.SQL()
-	}
-}
 
 // unknownTypeHint returns advice for the error of a change that names one of PostgreSQL's types, or "".
 func unknownTypeHint(refusal *schema.Error) string {

@@ -155,7 +155,7 @@ func (o *description) keyspace(ks *schema.Keyspace, only bool) {
 	for _, name := range sorted(ks.SQLViews) {
 		o.sqlView(ks, name, seen)
 	}
-	for _, p := range ks.SortedProperties() {
+	for _, p := range ks.DeclaredProperties() {
 		o.row(ks.Name, "property", ks.Name, plan.PropertyStatement(ks, p))
 	}
 }
@@ -176,7 +176,7 @@ func (o *description) sqlView(ks *schema.Keyspace, name string, seen map[string]
 		o.sqlView(ks, word, seen)
 		o.sqlView(ks, strings.ToLower(word), seen)
 	}
-	o.row(ks.Name, "view", name, ks.CreateSQLView(name))
+	o.row(ks.Name, "view", name, ks.CreateSQLView(name, o.catalog.IsFrom06(ks.Name)))
 }
 
 // table describes a table and its indexes.
@@ -262,7 +262,7 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 		o.view(v)
 	}
 	if ks.SQLViews[n.Name] != "" && kind == "" {
-		o.row(name, "view", n.Name, ks.CreateSQLView(n.Name))
+		o.row(name, "view", n.Name, ks.CreateSQLView(n.Name, o.catalog.IsFrom06(ks.Name)))
 	}
 	if o.functions(ks, kind, n.Name); o.count > 0 {
 		return nil

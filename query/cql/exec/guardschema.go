@@ -15,9 +15,6 @@ import (
 // guardChange holds a change of the schema to the guardrails. What it would make is looked at on this node's catalog, which may be a moment behind: guardrails are
 // for mistakes of people, not for races.
 func (r *request) guardChange(ch *schema.Change) error {
-	if err := r.x.checkExactTypes(ch); err != nil {
-		return err
-	}
 	g := r.x.guards.Load()
 	switch {
 	case !g.DropKeyspace && ch.Op == schema.DropKeyspace:

@@ -17,9 +17,6 @@ func (m *mutator) put(col *schema.Column, path, value []byte) {
 	if col.Type.Kind == types.Vector {
 		m.checkVector(col, value)
 	}
-	if col.Type.IsStoredArray() {
-		m.checkNullElements(col, value)
-	}
 	m.b.Add(m.live(col.ID, path, value))
 }
 

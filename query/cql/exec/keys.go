@@ -16,17 +16,13 @@ func (x *Executor) Has(f feature.Feature) bool { return f.In(x.cluster.ProtocolV
 // finishKeys checks the clustering keys of the rows that a statement writes, and adds their spellings.
 func (m *mutator) finishKeys(key []byte, rows []row.Entry) error {
 	t := m.w.Table
-	if m.w.Where.ShortRows && !m.r.x.Has(feature.ShortKeys) {
-		return invalid("Writing a row with a prefix of the clustering key requires all nodes to run a release of protocol "+
-			"version %d or later: finish the upgrade, or give all clustering columns", feature.ShortKeys.Since())
-	}
 	for i := 0; t.Compact && i < len(rows); i++ {
 		if err := m.w.CheckDenseRow(rows[i].Clustering); err != nil {
 			return err
 		}
 	}
 	m.warnIfLeftOutOfViews(key, rows)
-	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing || !m.r.x.Has(feature.KeySpellings) {
+	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing {
 		return nil
 	}
 	written, err := m.w.Where.Written(&m.r.env)

@@ -5,10 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -38,11 +36,8 @@ func (x *Executor) recordCreator(ch *schema.Change, role string) {
 	if ch.Op != schema.CreateTable && ch.Op != schema.CreateSQLView && !isEnum || !catalog.HasPrivileges(ch.Keyspace) {
 		return
 	}
-	if !dialect.Privileges.Under(catalog, ch.Keyspace) {
-		return
-	}
 	me, database := catalog.Roles.Access(role), schema.DatabaseResource(catalog.DatabaseOf(ch.Keyspace))
-	if me != nil && x.Has(feature.Privileges) && (!me.Superuser || catalog.Roles.OwnerOf(database) != "") {
+	if me != nil && (!me.Superuser || catalog.Roles.OwnerOf(database) != "") {
 		ch.Owner, ch.Role.SQL = role, true
 	}
 }

@@ -19,10 +19,10 @@ import (
 //
 //	statement  hash of the text, its keyspace and the bound values
 //	flags      bit 0: the position's partition has shown live rows already; bit 1: there is a LIMIT; bit 2: as of; bit 3: since; bit 4: mark
-//	left       rows that LIMIT still allows; without one, which table it is (tableMark), or 0 from older nodes, who look at neither
+//	left       rows that LIMIT still allows; without one, which table it is (tableMark)
 //	emitted    rows of the position's partition given so far, for PER PARTITION LIMIT
 //	as of      the time of AS OF SYSTEM TIME, which may be relative to the first page
-//	since      the start of FOR SYSTEM_TIME's period, which ends at as of. Without as of, it is a columnsMark, which older nodes skip
+//	since      the start of FOR SYSTEM_TIME's period, which ends at as of. Without as of, it is a columnsMark
 //	mark       plan.Select.Mark: which table and columns the statement's names meant
 //	checksum   CRC-32C of all before it
 const pageVersion = 1

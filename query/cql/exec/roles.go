@@ -13,7 +13,6 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -71,7 +70,7 @@ func (r *roleRequest) run(p *plan.Access, identity string) (_ *Result, err error
 		err = cmp.Or(r.mayDrop(st.Role.Name), r.checkOwned(st.Role.Name))
 	case *cql.GrantRole:
 		ch.Op, ch.Name, ch.Role.Member = schema.GrantRole, st.Role.Name, st.Member.Name
-		ch.Role.SQL = r.inDatabase && r.x.Has(feature.Privileges)
+		ch.Role.SQL = r.inDatabase
 		if st.Revoke {
 			ch.Op = schema.RevokeRole
 		}

@@ -446,7 +446,7 @@ func partlyWritten(err error, params *Params) error {
 
 // sendInRounds writes a RowWriter's request to a transactional table: a round for each partition.
 func (w *RowWriter) sendInRounds(r *request, writes []coordinator.Write, rows int64) error {
-	if w.x.buffersAll() {
+	if w.x.buffers() {
 		err := w.buffer(r, writes)
 		w.count(rows, err)
 		return err

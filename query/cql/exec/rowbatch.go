@@ -25,7 +25,7 @@ const changeCost = 20 * time.Microsecond
 
 // CanBatch reports whether ChangeFirst can change so many rows of a table.
 func (w *RowWriter) CanBatch(t *schema.Table, rows int) bool {
-	return rows >= firstBatch && len(t.Statics) == 0 && w.x.buffersAll() && w.x.Catalog().Current(t).Transactional()
+	return rows >= firstBatch && len(t.Statics) == 0 && w.x.buffers() && w.x.Catalog().Current(t).Transactional()
 }
 
 // ChangeFirst has the effect of Change on the first n of some changes, in their order. Decide is called only once for

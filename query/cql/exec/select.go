@@ -125,7 +125,7 @@ func (w *walk) result(res *Result) {
 		w.next.past = plan.Period{From: w.sel.Table.VersionsFrom, To: w.sel.Table.AsOf}
 		if r.x.Has(feature.PastColumnMarks) {
 			w.next.mark = w.mark()
-		} else if r.x.Has(feature.SchemaMarks) {
+		} else {
 			w.next.mark = w.sel.Mark
 		}
 		if r.params.FixedColumns {

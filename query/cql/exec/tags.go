@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -38,9 +37,6 @@ func (x *Executor) ReadPages(ctx context.Context, level consistency.Level, t *sc
 		return err
 	}
 	spec.Storage, spec.Now = t.Storage, x.cluster.Seconds()
-	if !x.Has(feature.SeriesSamples) {
-		spec.Samples = 0
-	}
 	type pending struct {
 		tokens vnodes.Range
 		*waiter

@@ -261,9 +261,6 @@ func (m *mutator) badTimestamp(format string, args ...any) error {
 func (m *mutator) partition(p plan.Partition) (row.Mutation, error) {
 	t := m.w.Table
 	out := row.Mutation{Storage: t.Storage, Token: p.Token, Key: p.Key}
-	if err := t.CheckWrittenKey(p.Key, m.r.x.cluster.ProtocolVersion); err != nil {
-		return out, invalid("%v", err)
-	}
 	if m.given != nil {
 		m.before = *m.given
 	} else if m.w.ListReads > 0 {

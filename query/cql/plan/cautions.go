@@ -92,7 +92,7 @@ func (p *Plan) reviewWrites() {
 
 func overwriteWarning(c *schema.Catalog, t *schema.Table) string {
 	where := "on the PostgreSQL port, without CQL's syntax"
-	if dialect.NoUpserts.Under(c, t.Keyspace) {
+	if dialect.NoUpserts.In(c.Keyspaces[t.Keyspace]) {
 		where = "in the database " + c.DatabaseOf(t.Keyspace)
 	}
 	return fmt.Sprintf("This INSERT runs as CQL, so it overwrites any row of %s that has the same primary key, and "+

@@ -3,7 +3,6 @@ package plan
 import (
 	"slices"
 
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 )
@@ -34,9 +33,6 @@ func (s *Schema) Inside(keyspace string) *Schema {
 	inside := *s
 	if inside.Settings = s.Settings.Inside(s.Catalog.DatabaseOf(keyspace)); inside.Settings.OwnDatabase() != "" {
 		inside.Settings.Path = slices.Compact(slices.Insert(inside.Settings.Path, 0, keyspace))
-		if inside.Settings.Database != s.Settings.OwnDatabase() {
-			inside.Settings.Like06 = dialect.Like06(s.Catalog, keyspace)
-		}
 	}
 	if inside.Settings != nil && dbname.IsTemporary(keyspace) {
 		inside.Settings.Temporary = keyspace

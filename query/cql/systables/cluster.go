@@ -23,7 +23,7 @@ func localRows(e *emitter) error {
 			"rpc_address": address(n.Client), "rpc_port": portOf(n.Client),
 			"cql_version": text(CQLVersion), "native_protocol_version": text("5"), "partitioner": text(Partitioner),
 			"data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID), "tokens": tokenSet(n.Tokens),
-			"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version(top.ClusterVersion)),
+			"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Digest),
 		})
 	}
 	return nil
@@ -84,7 +84,7 @@ func (e *emitter) peer(n NodeInfo) fields {
 	top := e.src.Topology()
 	return fields{
 		"peer": address(n.Peer), "preferred_ip": address(n.Peer), "data_center": text(n.DC), "rack": text(n.Rack), "host_id": uuid(n.ID),
-		"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Version(top.ClusterVersion)),
+		"release_version": text(top.ReleaseVersion), "schema_version": uuid(e.src.Catalog().Digest),
 		"tokens": tokenSet(n.Tokens),
 	}
 }

@@ -19,7 +19,6 @@ const (
 	ApplicationName      = "application_name"
 	ByteaOutput          = "bytea_output"
 	ColumnNames          = "column_names"
-	Compatibility        = "compatibility"
 	ClientEncoding       = "client_encoding"
 	ClientMinMessages    = "client_min_messages"
 	DefaultTablespace    = "default_tablespace"
@@ -69,8 +68,6 @@ var All = []Definition{
 		"The lowest level of message that is sent to the client."),
 	{Name: ColumnNames, Default: "expression", Type: "enum", parse: oneOf("expression", "postgresql"), changesResults: true,
 		Description: "How result columns without an alias are named: by their expression, or as in PostgreSQL."},
-	setting(Compatibility, "0.7", "enum", compatibility,
-		"The release whose meanings the database has, where releases differ. Only ALTER DATABASE changes it."),
 	setting(Consistency, "LOCAL_QUORUM", "enum", consistencyLevel, "The consistency level of reads and writes."),
 	setting("DateStyle", "ISO, MDY", "string", dateStyle, "The text format of dates.").reported(),
 	setting("default_table_access_method", "heap", "string", only("heap"), noEffect),

@@ -28,8 +28,6 @@ type Session struct {
 
 	// InDatabase says that CREATE DATABASE has made Database. Path then has the keyspaces of its schemas.
 	InDatabase bool `msgpack:",omitempty"`
-	// Like06 says that Compatibility is Release06. Values lacks that setting, which older replicas don't know.
-	Like06 bool `msgpack:",omitempty"`
 	// Temporary is the keyspace of the session's temporary tables, which may not exist. "": it can have none.
 	Temporary string `msgpack:",omitempty"`
 	// LevelTimeout is the timeout of the role's service level, and the default of statement_timeout.
@@ -45,9 +43,6 @@ func (s *Session) Get(name string) (string, bool) {
 	if s != nil {
 		if value, ok := s.Values[d.Name]; ok {
 			return value, true
-		}
-		if d.Name == Compatibility && s.Like06 {
-			return Release06, true
 		}
 		if d.Name == StatementTimeout {
 			return formatDuration(s.LevelTimeout), true
@@ -94,7 +89,7 @@ func (s *Session) Shared() *Session {
 	}
 	shared := &Session{Postgres: s.Postgres, Path: s.Path, Values: map[string]string{}}
 	if s.InDatabase {
-		shared.InDatabase, shared.Database, shared.Like06 = true, s.Database, s.Like06
+		shared.InDatabase, shared.Database = true, s.Database
 	}
 	for name, value := range s.Values {
 		if Find(name).changesResults {
@@ -108,9 +103,6 @@ func (s *Session) Shared() *Session {
 func (s *Session) AppendKey(b []byte) []byte {
 	if s == nil {
 		return b
-	}
-	if s.Like06 {
-		b = append(b, Release06...)
 	}
 	return fmt.Appendf(b, "%q %q %d %t %q %q %t %s %d", // fmt sorts a map's keys
 		s.User, s.Database, s.PID, s.Postgres, s.Path, s.Values, s.InDatabase, s.Temporary, s.LevelTimeout)

@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -109,15 +108,11 @@ type Field struct {
 }
 
 func (s *Server) schema(w http.ResponseWriter, _ *http.Request) {
-	cluster := feature.SchemaDigest.Since()
-	if s.opts.ClusterVersion != nil {
-		cluster = s.opts.ClusterVersion()
-	}
-	answerJSON(w, describe(s.opts.Catalog(), cluster))
+	answerJSON(w, describe(s.opts.Catalog()))
 }
 
-func describe(c *schema.Catalog, cluster byte) Schema {
-	out := Schema{Epoch: c.Epoch, Version: uuid.UUID(c.Version(cluster)).String(), Keyspaces: []Keyspace{}}
+func describe(c *schema.Catalog) Schema {
+	out := Schema{Epoch: c.Epoch, Version: uuid.UUID(c.Digest).String(), Keyspaces: []Keyspace{}}
 	for _, name := range slices.Sorted(maps.Keys(c.Keyspaces)) {
 		out.Keyspaces = append(out.Keyspaces, describeKeyspace(c, c.Keyspaces[name]))
 	}

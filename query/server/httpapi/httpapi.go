@@ -58,8 +58,6 @@ type Options struct {
 	OpenSession func(database string) *pgwire.Session
 	// Catalog gives the newest schema, for /v1/schema.
 	Catalog func() *schema.Catalog
-	// ClusterVersion returns the protocol version that all members understand; nil: this release's.
-	ClusterVersion func() byte
 	// Ring describes the cluster, for /v1/ring; what `status --json` prints.
 	Ring func(context.Context) (ringstatus.Ring, error)
 	// Ready says why the node can't answer queries yet; nil (the error or the function): it can.

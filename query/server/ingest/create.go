@@ -2,13 +2,11 @@ package ingest
 
 import (
 	"context"
-	"errors"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/build"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -124,9 +122,5 @@ func (t *Table) createTable(name cql.Name) error {
 	if create.IfNotExists = true; t.measurement != "" {
 		create.Options = append(create.Options, build.Option("comment", w.target.Source.comment(t.measurement)))
 	}
-	err := t.change(create)
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeInvalid && !s.exec.Has(feature.SeriesTables) {
-		return wire.Errorf(wire.CodeOverloaded, "cannot create the table %s yet; send the points again later. %s", t.name, e.Message)
-	}
-	return err
+	return t.change(create)
 }

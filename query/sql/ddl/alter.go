@@ -163,7 +163,7 @@ func (ch columnChange) alter(a *syntax.Action) error {
 			return s.engine.Sequences().Raise(s.ctx, t, c, q.Start)
 		})
 	} else if a.Verb == syntax.SetDefault && term != c.Default && (sequenceChange{s, t, c}).canDetach() &&
-		s.follows(dialect.LastingSequences, t.Keyspace) {
+		dialect.LastingSequences.In(s.keyspaceOf(t)) {
 		if _, err := (sequenceChange{s, t, c}).detach(); err != nil {
 			return err
 		}

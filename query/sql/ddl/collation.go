@@ -6,7 +6,6 @@ import (
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/collation"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -20,8 +19,6 @@ func (cd columnDefiner) collate(c *schema.Column, name string) error {
 		requires = "a column of type text, varchar or char"
 	case !dialect.Collations.In(cd.keyspace) || cd.script.With().Has("series"):
 		requires = "an ordinary table of a database; elsewhere, put COLLATE into the query"
-	case !cd.script.engine.Has(feature.Collations):
-		requires = "that the cluster's upgrade is finished"
 	default:
 		c.SQLType = schema.WithCollation(cmp.Or(c.Uncollated(), "text"), name)
 		return nil

@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -20,9 +19,6 @@ func propertyPlan(keyspace string, changes ...schema.Property) *plan.Plan {
 	change := schema.Change{Op: schema.SetProperties, Keyspace: keyspace, More: schema.More{Properties: changes}}
 	return &plan.Plan{Body: &plan.Change{Change: change}, Kind: "ALTER KEYSPACE"}
 }
-
-// hasProperties reports whether all nodes know properties, which have the same protocol version as privileges.
-func hasProperties(e Engine) bool { return e.Has(feature.Privileges) }
 
 // This file runs COMMENT ON, and keeps comments through ALTER.
 
@@ -54,9 +50,6 @@ func (s *script) commentInKeyspace(keyspace, name string) error {
 	key, on := s.commentSubject(k, name)
 	if err := s.checkCommentSubject(k, name, key); err != nil {
 		return err
-	}
-	if !hasProperties(s.engine) {
-		return s.errorf(sqlstate.FeatureNotSupported, "it requires all nodes to run this release: finish the upgrade")
 	}
 	p := propertyPlan(keyspace, schema.Property{Key: key, Text: s.Comment})
 	p.Needs = []plan.Need{{May: schema.MayAlter, On: on}}

@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -77,9 +76,6 @@ func (s *script) bindFormula(t *schema.Table, text string, as *schema.Column) (*
 	f, err := sql.BindFormula(s.schema, t, text, as)
 	if err != nil {
 		return nil, s.placed(err)
-	}
-	if f.IsNew() && !s.engine.Has(feature.NewFormulas) {
-		return nil, s.errorf(sqlstate.FeatureNotSupported, "earlier releases can't compute %.100s: finish the upgrade", text)
 	}
 	s.locks.pending.Used = append(s.locks.pending.Used, f.Objects...)
 	return f, s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: f.Needs})

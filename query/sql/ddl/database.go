@@ -9,13 +9,11 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -41,28 +39,13 @@ func (s *script) keyspacePlan(name string, place schema.Place) (*plan.Plan, erro
 	}
 	change := p.Body.(*plan.Change)
 	change.SQL().Place = &place
-	change.Role.SQL = s.engine.Has(feature.Privileges) && !dbname.IsTemporary(name)
+	change.Role.SQL = !dbname.IsTemporary(name)
 	if public := s.schema.Catalog.Keyspaces[dbname.Keyspace(place.Database, dbname.Public)]; public != nil {
 		change.Class, change.Replication, change.Expand = public.Class, public.Options, false
 		change.More.Factors = public.Factors
-		change.Role.SQL = change.Role.SQL && s.follows(dialect.Privileges, public.Name)
 		p.Needs = []plan.Need{{May: schema.MayCreate, On: schema.DatabaseResource(place.Database)}}
 	}
 	return p, nil
-}
-
-// warnOfFixedFactor warns of a new keyspace with few replicas, if the cluster does not have automatic replication yet.
-func (s *script) warnOfFixedFactor(keyspace string) {
-	if s.engine.Has(feature.AutoReplication) {
-		return
-	}
-	for _, nodes := range s.engine.NodesByDatacenter() {
-		if nodes < schema.AutoReplicas {
-			s.notice("keyspace %s has a fixed replication factor, because the upgrade is not finished. "+
-				"Afterwards, run: nodedb replication %[1]s", keyspace)
-			return
-		}
-	}
 }
 
 func (s *script) createSchema(keyspace, _ string) error {
@@ -75,9 +58,6 @@ func (s *script) createSchema(keyspace, _ string) error {
 	}
 	if database != "" && isReserved(s.schema.Catalog, database, keyspace) {
 		return s.errorf("42939", "the schema name %s is reserved: choose another", name)
-	}
-	if database == "" {
-		s.warnOfFixedFactor(keyspace)
 	}
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: database, Schema: name})
 	if err != nil {
@@ -116,7 +96,6 @@ func (s *script) createDatabase(keyspace, _ string) error {
 	if len(name) > syntax.MaxName {
 		return s.errorf("42622", "the name of a database may have at most %d bytes", syntax.MaxName)
 	}
-	s.warnOfFixedFactor(keyspace)
 	p, err := s.keyspacePlan(keyspace, schema.Place{Database: name, Schema: dbname.Public})
 	if err != nil {
 		return err
@@ -168,9 +147,6 @@ func (s *script) setLocale(keyspace, option, locale string) error {
 		recorded = "C"
 	} else if option != "lc_ctype" && !strings.HasPrefix(name, "c.") {
 		s.notice("the locale %s is ignored: text is ordered by code points", locale)
-	}
-	if !hasProperties(s.engine) {
-		return nil
 	}
 	var changes []schema.Property
 	for _, name := range []string{"lc_collate", "lc_ctype"} {

@@ -17,6 +17,7 @@ package ddl
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -30,7 +31,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -51,8 +51,6 @@ type Engine interface {
 	Timestamp() int64
 	// LastDeletion is exec.Executor.LastDeletion.
 	LastDeletion(ctx context.Context, write *plan.Plan, params *exec.Params) (int64, error)
-	// Has reports whether all nodes have a feature.
-	Has(feature.Feature) bool
 	// WaitsForCommit reports whether other clients see the steps only at COMMIT. On a plain table, that can be so although
 	// Draft is nil, because the table's rows are no part of the transaction.
 	WaitsForCommit() bool
@@ -85,10 +83,8 @@ type Draft interface {
 	DropAtCommit(t *schema.Table)
 }
 
-// ErrNeedsDraft asks for a statement to be run again in a draft. It has changed nothing. Clients get it only from a cluster
-// that has no drafts.
-var ErrNeedsDraft = wire.Errorf(wire.CodeInvalid, "this statement requires all nodes to run this release: finish the upgrade").
-	WithState(sqlstate.FeatureNotSupported)
+// ErrNeedsDraft asks for a statement to be run again in a draft. It has changed nothing.
+var ErrNeedsDraft = errors.New("this statement must run in a transaction's draft")
 
 // Statement is the Body of a plan. It is only parsed: its names are resolved each time it runs.
 type Statement struct {

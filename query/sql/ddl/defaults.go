@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -94,20 +93,7 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 	if term, err = plan.CheckDefault(d.column, term); err != nil {
 		return "", d.script.placed(err)
 	}
-	return term, d.checkNullElements(term)
-}
-
-// checkNullElements refuses a default with which an earlier release could neither insert rows nor restore the table.
-func (d columnDefault) checkNullElements(term string) error {
-	c := *d.column
-	if c.Default = term; term == "" || !c.Type.IsStoredArray() || d.script.engine.Has(feature.NullElements) {
-		return nil
-	}
-	if x, err := plan.DefaultOf(&c); err != nil || !x.Constant() || !c.Type.HasNull(x.Value) {
-		return err
-	}
-	return d.script.errorf(sqlstate.FeatureNotSupported, "the default of column %s has a NULL element, which earlier "+
-		"releases can't read: finish the upgrade", c.Name)
+	return term, nil
 }
 
 func holdsIntervals(t *types.Type) bool {
@@ -291,15 +277,11 @@ func addComparison(left *syntax.Expr, op string, right *syntax.Expr, columns []*
 
 // identityTerm returns the default of a serial or identity column. In a database its sequence has a name of its own.
 func (d columnDefault) identityTerm(id *syntax.Identity) (string, error) {
-	if !d.script.engine.Has(feature.Transactions) {
-		return "", d.script.errorf(sqlstate.FeatureNotSupported, "serial and identity columns require all nodes to run this release: "+
-			"finish the upgrade, or use uuid DEFAULT gen_random_uuid()")
-	}
 	sequence := plan.Sequence{Start: id.Start, Always: id.Always, ByDefault: !id.Always && !id.Serial}
 	if k := d.script.keyspaceOf(d.table); dialect.DeclaredNames.In(k) {
 		sequence.Name = d.script.freeName(d.table, []string{d.column.Name}, "seq", func(name string) bool { return isTaken(k, name) })
 	}
-	if id.Sequence != "" && d.script.engine.Has(feature.Constraints) {
+	if id.Sequence != "" {
 		sequence.Name = id.Sequence
 	}
 	if o := id.Options; !o.CountsUp() {

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -503,7 +502,7 @@ func (d dropper) emptyPublic(k *schema.Keyspace) (err error) {
 	err = cmp.Or(err, s.dropSchemaProperties(k))
 	roles, on := s.schema.Catalog.Roles, schema.SchemaResource(k.Name)
 	for _, role := range append(roles.Names(), schema.PublicRole) { // its privileges go with it
-		if held := roles.GrantedTo(role, on[0]); held != 0 && held&schema.Owns == 0 && s.engine.Has(feature.Privileges) {
+		if held := roles.GrantedTo(role, on[0]); held != 0 && held&schema.Owns == 0 {
 			err = cmp.Or(err, s.add(grantPlan(role, on, held, true, nil)))
 		}
 	}

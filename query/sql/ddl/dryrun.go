@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -50,7 +49,6 @@ func (*dryEngine) Allow(*plan.Plan) error                    { return nil }
 func (*dryEngine) TakeLocks(context.Context, Locks) error    { return nil }
 func (*dryEngine) LocksTaken() int64                         { return 0 }
 func (*dryEngine) Expect(_, _ *schema.Change) error          { return nil }
-func (*dryEngine) Has(feature.Feature) bool                  { return true }
 func (*dryEngine) WaitsForCommit() bool                      { return false }
 func (*dryEngine) Lock(context.Context, *schema.Table) error { return nil }
 func (*dryEngine) DropAtCommit(*schema.Table)                {}

@@ -50,9 +50,9 @@ func (s *script) createExtension(keyspace, name string) error {
 			strings.Join(slices.Sorted(maps.Keys(pgcatalog.Extensions)), ", "))
 	case s.extensionHome(keyspace, name) != nil:
 		s.remark("extension %s already exists, skipping", name) // earlier releases accepted that without IF NOT EXISTS
-	case k == nil, !hasProperties(s.engine), s.engine.Allow(extensionPlan(k, name, version)) != nil:
+	case k == nil, s.engine.Allow(extensionPlan(k, name, version)) != nil:
 		s.notice("extension %s is built in, but was not added to pg_extension: that requires CREATE on an existing "+
-			"schema, and a finished upgrade", name)
+			"schema", name)
 	default:
 		return s.add(extensionPlan(k, name, version))
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -122,7 +121,7 @@ func (n newIndex) needsShape() bool {
 	}
 	if !dialect.DeclaredNames.In(s.keyspaceOf(t)) {
 		c, _ := t.Column(x.Columns[0])
-		sorts := s.engine.Has(feature.SortedIndexes) && (&schema.Index{Column: c.Name}).CanSort(t)
+		sorts := (&schema.Index{Column: c.Name}).CanSort(t)
 		return sorts && !x.Unique && (len(x.Columns) > 1 || c.Kind == schema.PartitionKey)
 	}
 	plain := func(term syntax.IndexTerm) bool { return !term.Desc && !term.NullsFirst && term.Class == "" }
@@ -197,7 +196,7 @@ func (n newIndex) addShaped() error {
 	}
 	if x.Unique && shape.IsComputed() {
 		index.Unique.Columns = build.Names(t.ColumnsAt(shape.Columns()))
-		shape.ByValue = s.engine.Has(feature.KeysByValue) && !x.ByForm
+		shape.ByValue = !x.ByForm
 	}
 	if !x.ByForm {
 		index.Shape = s.shapeByValue(t, index)
@@ -298,7 +297,7 @@ func (s *script) adoptIndex(t *schema.Table, a *syntax.Action) error {
 	if err := s.mayConstrain(t, "USING INDEX"); err != nil {
 		return err
 	}
-	if def.Unique != nil && !def.Unique[0].Deferrable && suitsConstraint(t, x) && s.engine.Has(feature.OnlineBuilds) {
+	if def.Unique != nil && !def.Unique[0].Deferrable && suitsConstraint(t, x) {
 		if err := s.engine.Draft().Lock(s.ctx, t); err != nil {
 			return err
 		}

@@ -11,7 +11,6 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -22,7 +21,7 @@ import (
 // rows have to be written instead.
 func (s *script) addWithMissing(t *schema.Table, a *syntax.Action, definitions []cql.ColumnDef, term string) (bool, error) {
 	declared := a.Table.Columns[0]
-	if term == "" || declared.Default == nil || !s.engine.Has(feature.MissingValues) || !s.canRebuild(t) ||
+	if term == "" || declared.Default == nil || !s.canRebuild(t) ||
 		len(t.Views) > 0 || t.LogsWritesOnly() || slices.ContainsFunc(s.Actions, setsOptions) {
 		return false, nil
 	}

@@ -10,7 +10,6 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -25,7 +24,7 @@ func (s *script) freeName(t *schema.Table, columns []string, suffix string, take
 		if n > 0 {
 			last += strconv.Itoa(n)
 		}
-		if !dialect.DeclaredNames.In(s.keyspaceOf(t)) || !s.engine.Has(feature.DeclaredNames) { // quoted names came with those
+		if !dialect.DeclaredNames.In(s.keyspaceOf(t)) {
 			second = notInNames.ReplaceAllString(second, "_")
 		}
 		for len(first)+len(second)+min(len(second), 1)+len(last) > syntax.MaxName {

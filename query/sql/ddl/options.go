@@ -11,7 +11,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -106,9 +105,6 @@ func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	case refusal != nil && (t.IsCounter() || t.HiddenKey() != nil): // no INSERT names a key
 	case refusal != nil:
 		n.script.notice("table %s is not transactional, so "+overwrites+". %v", t.Name, refusal)
-	case !n.script.engine.Has(feature.Transactions):
-		n.script.notice("the table is not transactional, because a node of the cluster runs an older release. After the upgrade, "+
-			"use ALTER TABLE … WITH %s = '%s'", schema.OptionTransactionalMode, schema.ModeMixedReads)
 	default:
 		return true
 	}
@@ -141,8 +137,7 @@ func isDataDirectory(name string) bool {
 	return name == "" || name == "pg_default" || name == schema.DefaultTablespace
 }
 
-// placement returns a new table's options with its TABLESPACE. The data directory requires no option, so a cluster
-// with older nodes accepts TABLESPACE pg_default, which some tools always write.
+// placement returns a new table's options with its TABLESPACE. The data directory requires no option.
 func (n newTable) placement() (cql.With, error) {
 	with := n.def.With
 	switch name := n.def.Tablespace; {

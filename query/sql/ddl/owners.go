@@ -2,19 +2,15 @@ package ddl
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-const noOwners = "OWNER TO changed nothing: only the objects of a database have owners, once all nodes run this " +
-	"release. Use GRANT to give a role permissions"
+const noOwners = "OWNER TO changed nothing: only the objects of a database have owners. " +
+	"Use GRANT to give a role permissions"
 
 // newOwner adds the steps of OWNER TO.
 type newOwner struct {
@@ -29,39 +25,20 @@ func (s *script) ownerNamed(role string) newOwner {
 	return newOwner{s, role}
 }
 
-// hasPrivileges reports whether the objects of a keyspace can get owners and PostgreSQL's privileges.
-func (s *script) hasPrivileges(keyspace string) bool {
-	return s.engine.Has(feature.Privileges) && s.schema.Catalog.HasPrivileges(keyspace)
-}
-
 // applies reports whether the role can own an object, and warns if not. A dump of PostgreSQL names its
 // own roles, and must load without them.
 func (o newOwner) applies(on schema.Resource) bool {
 	keyspace := on.Keyspace()
 	_, exists := o.script.schema.Catalog.Roles.Role(o.role)
 	switch {
-	case !o.script.hasPrivileges(keyspace):
+	case !o.script.schema.Catalog.HasPrivileges(keyspace):
 		o.script.notice(noOwners)
 	case !exists:
 		o.script.notice("OWNER TO changed nothing: role %s does not exist", o.role)
-	case o.staysUnowned(on) && !isDatabase(o.script.schema.Catalog, on):
-		o.script.notice("OWNER TO changed nothing: objects get no owners in a database with compatibility = 0.6. " +
-			"Use GRANT to give a role permissions")
 	default:
 		return true
 	}
 	return false
-}
-
-// staysUnowned reports whether an object has no owner, and can get none. Release 0.6.0 refused
-// CREATE SCHEMA … AUTHORIZATION, so that has only one meaning.
-func (o newOwner) staysUnowned(on schema.Resource) bool {
-	return o.script.Kind != "CREATE SCHEMA" && !o.script.follows(dialect.Privileges, on.Keyspace()) &&
-		o.script.schema.Catalog.Roles.OwnerOf(on) == ""
-}
-
-func isDatabase(c *schema.Catalog, on schema.Resource) bool {
-	return slices.Equal(on, schema.DatabaseResource(c.DatabaseOf(on.Keyspace())))
 }
 
 // ofNew gives the role what the statement has created.
@@ -70,9 +47,7 @@ func (o newOwner) ofNew(on schema.Resource, needs ...plan.Need) error {
 		return nil
 	}
 	c := o.script.schema.Catalog
-	if !o.staysUnowned(on) {
-		needs = append(needs, plan.Need{May: schema.IsMember, On: schema.RoleResource(o.role)})
-	}
+	needs = append(needs, plan.Need{May: schema.IsMember, On: schema.RoleResource(o.role)})
 	switch kind := o.script.Kind; {
 	case kind == "ALTER DATABASE", kind == "ALTER SCHEMA" && c.Keyspaces[on.Keyspace()].Place.Schema != dbname.Public:
 		return o.ofKeyspace(on, needs)
@@ -94,9 +69,7 @@ func (o newOwner) ofKeyspace(on schema.Resource, needs []plan.Need) error {
 	}
 	role, _ := roles.Role(o.role)
 	owner, recorded := roles.OwnerOf(on), schema.Owns
-	if !s.follows(dialect.Privileges, on.Keyspace()) && s.mayGrantInCQL(all, all.Applicable()) {
-		err = o.grantKeyspace(on.Keyspace())
-	} else if owner == "" && role.HasAllOn(all) && !role.Superuser {
+	if owner == "" && role.HasAllOn(all) && !role.Superuser {
 		recorded = s.schema.Catalog.OwnerPermissions(on[0])
 	}
 	for _, name := range roles.Names() {
@@ -105,22 +78,16 @@ func (o newOwner) ofKeyspace(on schema.Resource, needs []plan.Need) error {
 			err = cmp.Or(err, s.add(grantPlan(name, all, all.Applicable(), true, nil)))
 		}
 	}
-	if err != nil || o.staysUnowned(on) {
+	if err != nil {
 		return err
 	}
 	return s.add(grantPlan(o.role, on, recorded, false, nil))
 }
 
-// grantKeyspace gives the role all of CQL's permissions on a keyspace.
-func (o newOwner) grantKeyspace(keyspace string) error {
-	all := cql.Resource{Kind: cql.OneKeyspace, Name: cql.Name{Keyspace: keyspace}}
-	return o.script.addCQL(&cql.Grant{On: all, Role: cql.Ident{Name: o.role}})
-}
-
 // of gives the role an object. create is what creating the object would require.
 func (o newOwner) of(on schema.Resource, create plan.Need) error {
 	needs := ownerOr(on, on.InCQL(), on.InCQL().Applicable())
-	if o.script.schema.Catalog.Roles.OwnerOf(on) != o.role && !o.staysUnowned(on) {
+	if o.script.schema.Catalog.Roles.OwnerOf(on) != o.role {
 		needs = append(needs, create)
 	}
 	return o.ofNew(on, needs...)
@@ -135,12 +102,7 @@ func (o newOwner) inSchema(on schema.Resource) error {
 
 func (o newOwner) ofDatabase(name string) error {
 	s, on := o.script, schema.DatabaseResource(name)
-	switch _, exists := s.schema.Catalog.Roles.Role(o.role); {
-	case exists && !s.engine.Has(feature.Privileges):
-		s.notice("role %s gets all permissions on keyspace %s and none loses any: repeat OWNER TO after the upgrade",
-			o.role, on.Keyspace())
-		return o.grantKeyspace(on.Keyspace())
-	case s.Kind == "CREATE DATABASE":
+	if s.Kind == "CREATE DATABASE" {
 		return o.ofNew(on)
 	}
 	return o.of(on, plan.Need{May: schema.MayCreate, On: schema.KeyspaceResource("")})
@@ -193,7 +155,7 @@ func (o newOwner) ofRelation(k *schema.Keyspace, name string) error {
 
 // succeeding has the object that a plan creates take over the owner and the privileges of another.
 func (s *script) succeeding(from schema.Resource, p *plan.Plan) *plan.Plan {
-	if s.hasPrivileges(from.Keyspace()) {
+	if s.schema.Catalog.HasPrivileges(from.Keyspace()) {
 		p.Body.(*plan.Change).Role = schema.RoleDef{SQL: true, Resource: from[0]}
 	}
 	return p

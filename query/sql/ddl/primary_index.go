@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -91,7 +90,7 @@ func (s *script) mayHaveTwoZeros(t *schema.Table, names []string) bool {
 	hasFloats := func(c *schema.Column) bool {
 		return c.Kind == schema.Regular && plan.HasFloats(c.Type) && slices.Contains(names, c.Name)
 	}
-	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t)) && s.engine.Has(feature.KeysByValue)
+	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t))
 }
 
 // shapeByValue returns the shape of an index, with ByValue if the types of its columns require that.

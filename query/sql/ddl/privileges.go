@@ -150,13 +150,6 @@ func (g privileges) on(on schema.Resource, applicable schema.Permissions) error 
 		p := named
 		if g.revoke {
 			p |= g.alsoRevoked(role, on, named, applicable)
-		} else if covered, err := g.grantInCQL(role, on, named, applicable); err != nil {
-			return err
-		} else if p &^= covered; p == 0 && covered != 0 {
-			continue
-		} else if g.isImplicit(on, p, applicable) && s.engine.Allow(&plan.Plan{Kind: s.Kind, Needs: needs}) != nil {
-			s.notice("the grant on %s was not recorded: every role that may log in has that privilege", on)
-			continue
 		}
 		if err := s.add(grantPlan(role, on, p, g.revoke, needs)); err != nil {
 			return err

@@ -19,7 +19,6 @@ import (
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -84,7 +83,7 @@ func keyNamed(k *schema.Keyspace, name string) *schema.Table {
 
 // canRebuild reports whether a table is rebuilt in a draft, which keeps all that it has.
 func (s *script) canRebuild(t *schema.Table) bool {
-	return dialect.MovableKeys.On(t) && t.CanMoveRows() && s.engine.Has(feature.MovableKeys)
+	return dialect.MovableKeys.On(t) && t.CanMoveRows()
 }
 
 func (r *rebuild) add() (err error) {

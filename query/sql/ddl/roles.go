@@ -9,7 +9,6 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -69,12 +68,12 @@ func (g *grants) add() error {
 		}
 		return nil
 	}
-	if s.engine.Has(feature.Privileges) && namesDatabaseObjects(s.DDL, s.schema, s.keyspace) {
+	if namesDatabaseObjects(s.DDL, s.schema, s.keyspace) {
 		return privileges{s, g.revoke}.add()
 	}
 	if _, exists := s.schema.Catalog.Roles.Role(publicName); !exists && slices.Contains(s.Roles, publicName) {
 		return s.errorf(sqlstate.FeatureNotSupported,
-			"there is no role PUBLIC outside databases, or during an upgrade: name the roles")
+			"there is no role PUBLIC outside databases: name the roles")
 	}
 	if err := g.collect(); err != nil {
 		return err
@@ -154,10 +153,6 @@ func (g *grants) onSequences() error {
 // tablePermissions returns at least one permission. To CQL, none would mean all.
 func (g *grants) tablePermissions() (permissions []string, _ error) {
 	s := g.script
-	if (g.revoke && s.Grant.MayBeCQLAll() || s.isCQLAll()) &&
-		namesDatabaseObjects(s.DDL, s.schema, s.keyspace) { // during an upgrade
-		return schema.CQLPermissions.Names(), nil
-	}
 	given := map[string]bool{}
 	for _, privilege := range g.privileges {
 		if !slices.Contains([]string{"all", "select", "insert", "update", "delete", "truncate"}, privilege) {

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -182,9 +181,7 @@ func (s *script) add(p *plan.Plan) error {
 			return s.placed(err)
 		}
 		proposed := *planned
-		if s.engine.Has(feature.Companions) {
-			proposed.Change = *planned.WithCompanions()
-		}
+		proposed.Change = *planned.WithCompanions()
 		next, err := applied(s.schema.Catalog, &proposed)
 		if err != nil {
 			return s.placed(err)

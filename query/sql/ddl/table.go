@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -143,7 +142,7 @@ func (n newTable) addCreate(columns []*schema.Column, create *cql.CreateTable) e
 	if name == "" && n.def.Key != nil {
 		name = n.script.shortKeyName(t)
 	}
-	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) && n.script.engine.Has(feature.Constraints) {
+	if name != "" && name != t.KeyName() && dialect.Constraints.In(n.keyspace) {
 		p.Body.(*plan.Change).SQL().Constraint = &schema.ConstraintChange{KeyName: name}
 	}
 	return n.script.add(p)
@@ -256,7 +255,7 @@ func (n newTable) columnsOfQuery() (columns []*schema.Column, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if n.script.follows(dialect.CopiedTypes, n.keyspace.Name) {
+		if dialect.CopiedTypes.In(n.keyspace) {
 			keepDeclaredType(n.keyspace, c, p.Body.(*sql.Statement), i)
 		}
 		if err := (columnDefiner{n.script, n.keyspace}).collate(c, p.Body.(*sql.Statement).CollationOf(i)); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -117,16 +116,8 @@ func (cd columnDefiner) typed(column string, t syntax.TypeName) (*schema.Column,
 
 // isExact reports whether a column gets one of the exact types. CQL's name duration keeps its meaning.
 func (cd columnDefiner) isExact(name, declared string) bool {
-	s, k := cd.script, cd.keyspace
-	if name != declared || types.ExactType(name) == nil || k.Types[name] != nil ||
-		!s.wants(dialect.ExactTypes, k.Name) || s.With().Has("series") {
-		return false
-	}
-	if !s.engine.Has(feature.ExactTypes) {
-		s.notice("a new column of type %s normalizes its values, because the cluster's upgrade is not finished", name)
-		return false
-	}
-	return true
+	return name == declared && types.ExactType(name) != nil && cd.keyspace.Types[name] == nil &&
+		dialect.ExactTypes.In(cd.keyspace) && !cd.script.With().Has("series")
 }
 
 // declaredName returns a scalar type's name as format_type prints it.
@@ -278,10 +269,9 @@ func (cd columnDefiner) definitions(
 			rowChecks = append(rowChecks, check)
 			continue
 		}
-		name := cd.checkName(check.Name)
 		for column, list := range terms {
 			for _, term := range list {
-				term.Name = name
+				term.Name = check.Name
 				checks[column] = append(checks[column], term)
 			}
 		}
@@ -298,13 +288,4 @@ func (cd columnDefiner) definitions(
 		list = append(list, d)
 	}
 	return list, rowChecks, nil
-}
-
-// checkName returns the name that the terms of a CHECK keep.
-func (cd columnDefiner) checkName(name string) string {
-	if name != "" && !cd.script.engine.Has(feature.CheckNames) {
-		cd.script.notice("the name of constraint %s is not kept, because a node of the cluster runs an older release", name)
-		return ""
-	}
-	return name
 }

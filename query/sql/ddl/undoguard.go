@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -85,6 +84,6 @@ func (ch columnChange) mayBeUndone() bool {
 // touching is the plan of an edit that other scripts' guards notice, even if it changes nothing.
 func (ch columnChange) touching(edit schema.ColumnEdit) *plan.Plan {
 	p := editPlan(ch.table, ch.column, edit)
-	p.Body.(*plan.Change).SQL().Touch = ch.mayBeUndone() && ch.script.engine.Has(feature.Expectations)
+	p.Body.(*plan.Change).SQL().Touch = ch.mayBeUndone()
 	return p
 }

@@ -10,7 +10,7 @@ import (
 // withPinnedViews returns the catalog after a change, with the views that the engine will rewrite for a new column.
 // The script locks those views, so that the rewritten text replaces no other transaction's.
 func (s *script) withPinnedViews(ch *schema.Change, next *schema.Catalog) (*schema.Catalog, error) {
-	if ch.Op != schema.AlterTable || len(ch.Columns) == 0 || !s.follows(dialect.FixedViews, ch.Keyspace) {
+	if ch.Op != schema.AlterTable || len(ch.Columns) == 0 || !dialect.FixedViews.In(s.schema.Catalog.Keyspaces[ch.Keyspace]) {
 		return next, nil
 	}
 	after := *s.schema

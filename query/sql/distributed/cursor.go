@@ -282,11 +282,9 @@ type fetch struct {
 	State    pageState
 	Rows     int
 	Identity string
-	Result   uint64 // resultMark
-
-	// Older releases send neither of these.
-	Source  uint64   // sourceMark
-	Columns []uint64 // columnMarks
+	Result   uint64   // resultMark
+	Source   uint64   // sourceMark
+	Columns  []uint64 // columnMarks
 }
 
 // sourceMark is resultMark without the columns.

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -242,8 +241,7 @@ func (q *query) readWhole(ctx context.Context, pins pinning) error {
 	node := q.Runner.exec.Cluster()
 	repeatable := q.buffer != nil && q.buffer.Repeatable()
 	weak := q.terms.Level == consistency.One || q.terms.Level == consistency.LocalOne
-	if tables == nil || node.ProtocolVersion() < rpc.VerbSnapshot.Since() || q.Explain && !q.Analyze ||
-		weak && !repeatable && !q.Writes() {
+	if tables == nil || q.Explain && !q.Analyze || weak && !repeatable && !q.Writes() {
 		return nil
 	}
 	q.whole = &wholeReads{Cluster: node, inner: q.scans.Cluster(), repeatable: repeatable, soleNode: q.alone()}

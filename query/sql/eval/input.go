@@ -34,7 +34,24 @@ func (v *Vector) input() Input {
 	}
 	in := InputOf(v.maker.Session)
 	in.Now = v.maker.Now
+	in.Strict = in.Strict && !v.maker.cqlInput
 	return in
+}
+
+// WithCQLInput returns a cast like the given one that reads CQL's forms in every session.
+func WithCQLInput(cast *Expr) *Expr {
+	if cast.kernel == nil {
+		return cast
+	}
+	lenient := *cast
+	lenient.kernel = func(out *Vector, args []*Vector) {
+		if x := out.maker; x != nil {
+			x.cqlInput = true
+			defer func() { x.cqlInput = false }()
+		}
+		cast.kernel(out, args)
+	}
+	return &lenient
 }
 
 // Parse is Input.Parse without a session.

@@ -62,6 +62,7 @@ type Run struct {
 	constants sync.Map // *Expr: what was computed once for it
 	file      File
 	spilled   int64
+	cqlInput  bool // see WithCQLInput
 
 	// See parallel.go.
 	parent       *Run

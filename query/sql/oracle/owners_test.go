@@ -22,23 +22,6 @@ const oldDatabase = `
 	root: GRANT SELECT, MODIFY ON grants.t TO bob
 	root: GRANT SELECT, MODIFY ON grants.q TO bob`
 
-const like06 = `
-	root: ALTER DATABASE grants SET compatibility = 0.6`
-
-const oldGrantsEnd = `
-	admin: REVOKE INSERT, UPDATE, DELETE ON t FROM bob
-	bob: TRUNCATE t => 42501
-	bob: TABLE t; SELECT setval('q', 1)
-	admin: REVOKE ALL ON ALL TABLES IN SCHEMA public FROM bob
-	bob: SELECT setval('q', 1) => 42501
-	bob: ALTER DATABASE grants OWNER TO bob => 42501
-	admin: ALTER DATABASE grants OWNER TO ann
-	admin: ALTER DATABASE grants OWNER TO ann
-	ann: TABLE t; ALTER TYPE e ADD VALUE 'b'
-	cat: TABLE t => 42501
-	admin: ALTER DATABASE grants OWNER TO cat
-	ann: TABLE t => 42501`
-
 // ownerScripts have lines of "role: statement", with " => " and a part of the answer unless any success will do. The
 // sessions root and cql are those of admin and bob outside the database.
 var ownerScripts = map[string]string{
@@ -111,46 +94,27 @@ var ownerScripts = map[string]string{
 		bob: DELETE FROM t
 		admin: ALTER DATABASE grants OWNER TO cat
 		ann: SELECT * FROM t => 42501`,
-	"old grants and owners":                    oldDatabase + oldGrantsEnd,
-	"old grants and owners with compatibility": oldDatabase + like06 + oldGrantsEnd,
-	"grants with compatibility": oldDatabase + like06 + `
-		ann: CREATE TABLE n (id serial); CREATE VIEW v AS TABLE n; GRANT INSERT ON n TO bob
-		bob: INSERT INTO n VALUES (7)
-		bob: TRUNCATE n => 42501
-		ann: GRANT SELECT, INSERT, UPDATE, DELETE ON n TO bob; ALTER TABLE n OWNER TO bob
-		bob: INSERT INTO n DEFAULT VALUES; TABLE v; TRUNCATE n
-		bob: DROP TABLE n CASCADE => 42501
-		ann: GRANT ALL ON t TO bob; GRANT ALL ON DATABASE grants TO bob
-		bob: ALTER TABLE t ADD m int; CREATE TABLE mine (id int)
-		ann: REVOKE ALL ON DATABASE grants FROM bob
-		bob: CREATE TABLE more (id int) => 42501`,
-	"a dump's ALL with compatibility": oldDatabase + like06 + `
-		ann: CREATE TABLE n (id int); GRANT ALL ON TABLE public.n TO bob
-		bob: INSERT INTO n VALUES (1); TABLE n
-		bob: GRANT SELECT ON n TO cat => 42501
-		bob: DROP TABLE n => 42501`,
-	"a dump keeps its meaning with compatibility": oldDatabase + like06 + `
-		admin: SET check_function_bodies = false; SET row_security = off; CREATE TABLE n (id int); ALTER TABLE n OWNER TO cat; GRANT INSERT, UPDATE, DELETE ON n TO bob; RESET ALL
-		bob: INSERT INTO n VALUES (1)
-		bob: TRUNCATE n => 42501
-		cat: DROP TABLE n`,
-	"implicit privileges with compatibility": oldDatabase + `
-		bob: GRANT USAGE ON SCHEMA public TO bob => 42501` + like06 + `
-		bob: GRANT USAGE ON SCHEMA public TO bob; GRANT CONNECT ON DATABASE grants TO bob
-		bob: GRANT USAGE, CREATE ON SCHEMA public TO bob => 42501
-		admin: REVOKE USAGE ON SCHEMA public FROM PUBLIC
-		bob: GRANT USAGE ON SCHEMA public TO bob => 42501
-		bob: TABLE public.t => 42501`,
-	"AUTHORIZATION with compatibility": oldDatabase + like06 + `
-		admin: CREATE SCHEMA his AUTHORIZATION bob
-		bob: CREATE TABLE his.t (id int)
-		bob: TABLE his.t`,
-	"compatibility gives an owner nothing": `
-		admin: ALTER DATABASE grants OWNER TO ann; CREATE TABLE secret (id int)
-		ann: ALTER DATABASE grants SET compatibility = 0.6 => 42501` + like06 + `
-		ann: ALTER DATABASE grants OWNER TO ann; GRANT ALL ON DATABASE grants TO ann
-		ann: TABLE secret => 42501
-		ann: ALTER DATABASE grants RESET ALL => 42501`,
+	"old grants and owners": oldDatabase + `
+	admin: REVOKE INSERT, UPDATE, DELETE ON t FROM bob
+	bob: TRUNCATE t => 42501
+	bob: TABLE t; SELECT setval('q', 1)
+	admin: REVOKE ALL ON ALL TABLES IN SCHEMA public FROM bob
+	bob: SELECT setval('q', 1) => 42501
+	bob: ALTER DATABASE grants OWNER TO bob => 42501
+	admin: ALTER DATABASE grants OWNER TO ann
+	admin: ALTER DATABASE grants OWNER TO ann
+	ann: TABLE t; ALTER TYPE e ADD VALUE 'b'
+	cat: TABLE t => 42501
+	admin: ALTER DATABASE grants OWNER TO cat
+	ann: TABLE t => 42501`,
+	"objects without owners stay so": oldDatabase + `
+		admin: CREATE VIEW v AS SELECT * FROM t
+		ann: ALTER TABLE t ADD n int; ALTER TABLE t ALTER n TYPE bigint; ALTER TABLE t RENAME id TO key
+		ann: CREATE OR REPLACE VIEW v AS SELECT key AS id FROM t; ALTER VIEW v RENAME TO w
+		bob: INSERT INTO t DEFAULT VALUES; TABLE w; TRUNCATE t
+		cat: TABLE w; ALTER TABLE t ADD m int
+		admin: REVOKE SELECT ON t FROM bob
+		bob: TABLE w => 42501`,
 	"names are checked where they are found": `
 		admin: GRANT ALL ON KEYSPACE grants TO bob
 		bob: SET search_path = public, s

@@ -30,8 +30,8 @@ var (
 	}
 	opposites   = map[string]string{"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 	memberships = []string{"in", "between", "like", "ilike", "contains"}
-	// beforeConcatenation take all of b || c as their right side, unlike PostgreSQL's: existing programs rely on it. The
-	// comparisons are here for OPERATOR(…).
+	// beforeConcatenation take all of b || c as their right side, unlike PostgreSQL's: stored views and checks rely on it.
+	// The comparisons are here for OPERATOR(…).
 	beforeConcatenation = strings.Fields("~ ~* !~ !~* = <> < <= > >=")
 )
 
