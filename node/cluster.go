@@ -366,7 +366,6 @@ func (c *cluster) Settings() map[string]string { return c.settings.Load().Values
 func (c *cluster) Topology() systables.Topology {
 	v := c.View()
 	t := systables.Topology{ClusterName: c.name, ReleaseVersion: c.release, Self: c.self, Ring: v.Ring}
-	t.ClusterVersion = c.protocolVersion()
 	for _, n := range v.Ring.Nodes() {
 		at := c.book.Of(n)
 		t.Nodes = append(t.Nodes, systables.NodeInfo{

@@ -1,7 +1,6 @@
 package schema
 
 import (
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -43,14 +42,6 @@ func (t *Table) IsEmptyKey(key []byte) bool {
 		return len(key) == 1 // only the marker of one value
 	}
 	return len(key) > 0 && key[0] == 0xff && string(key) == t.placeholder()
-}
-
-// CheckWrittenKey refuses a write to a partition whose key some node of a cluster would misread.
-func (t *Table) CheckWrittenKey(key []byte, clusterVersion func() byte) error {
-	if t.IsEmptyKey(key) && !feature.EmptyKeys.In(clusterVersion()) {
-		return invalid("Key may not be empty until the upgrade of all nodes is finished: column %s", t.PartitionKey[0].Name)
-	}
-	return nil
 }
 
 // appendSingleKey is AppendPartitionKey for a key of one column.

@@ -29,7 +29,6 @@ type Estimator interface {
 type Topology struct {
 	ClusterName    string
 	ReleaseVersion string
-	ClusterVersion byte // the protocol version that all members understand
 	Self           vnodes.HostID
 	Nodes          []NodeInfo // all members, oneself included
 	Ring           *vnodes.Ring
