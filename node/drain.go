@@ -30,7 +30,7 @@ func (n *instance) Drain(ctx context.Context) error {
 		ports["s3"] = d.s3.Drain
 	}
 	if d.dynamodb != nil {
-		ports["dynamodb"] = d.dynamodb.Shutdown
+		ports["dynamodb"] = d.dynamodb.Drain
 	}
 	finished := n.departure.drain(phases, ports)
 	if finished {

@@ -52,10 +52,10 @@ func TestConnectionsFollowHTTP(t *testing.T) {
 		"HTTP/1.0":           {"GET / HTTP/1.0\r\nHost: localhost\r\n\r\n" + last, "200 healthy:"},
 		"an unread body":     {fmt.Sprintf("PUT / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(last), last), "405"},
 		"a body too large":   {post + "Content-Length: 20000000\r\n\r\n" + last, `413 {"__type`},
-		"two lengths":        {post + "Content-Length: 2\r\nContent-Length: 3\r\n\r\n{} " + last, "400 Bad Requ"},
-		"a name with space":  {post + "Content-Length : 2\r\n\r\n" + last, "400 Bad Requ"},
-		"no host":            {"GET / HTTP/1.1\r\n\r\n" + last, "400 Bad Requ"},
-		"endless headers":    {post + strings.Repeat("A: b\r\n", 10_000), "431 Request"},
+		"two lengths":        {post + "Content-Length: 2\r\nContent-Length: 3\r\n\r\n{} " + last, "400 400 Bad"},
+		"a name with space":  {post + "Content-Length : 2\r\n\r\n" + last, "400 400 Bad"},
+		"no host":            {"GET / HTTP/1.1\r\n\r\n" + last, "400 400 Bad"},
+		"endless headers":    {post + strings.Repeat("A: b\r\n", 10_000), "431 431 Requ"},
 	} {
 		if got := strings.Join(s.converse(c[0]), ", "); got != c[1] {
 			t.Errorf("%s: got %s, want %s", name, got, c[1])

@@ -1,6 +1,6 @@
 // Package connlimit bounds the connections of the ports that speak HTTP. A full port stays open: each new connection
 // replaces the one that has waited longest for its client. So idle and slow clients can't keep out a health check.
-// Start reading at Limit.
+// Start reading at Limit, and then at Server and Client, which the ports share.
 package connlimit
 
 import (
@@ -111,13 +111,10 @@ func (l *Limit) closeOldest(least int) {
 // may be on its way.
 func (l *Limit) EndKeepAlive() { l.noKeepAlive.Store(true) }
 
-// KeepsAlive reports whether a connection may stay open after a response.
-func (l *Limit) KeepsAlive() bool { return !l.noKeepAlive.Load() }
-
-// Handler returns a handler that obeys EndKeepAlive.
-func (l *Limit) Handler(h http.Handler) http.Handler {
+// handler returns a handler that obeys EndKeepAlive.
+func (l *Limit) handler(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !l.KeepsAlive() {
+		if l.noKeepAlive.Load() {
 			w.Header().Set("Connection", "close")
 		}
 		h.ServeHTTP(w, r)
@@ -136,8 +133,8 @@ func HangUp(c net.Conn) {
 
 type connKey struct{}
 
-// WithConn is an http.Server's ConnContext.
-func WithConn(ctx context.Context, c net.Conn) context.Context {
+// withConn is an http.Server's ConnContext.
+func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 

@@ -59,9 +59,9 @@ func TestANewConnectionEndsARequestThatYields(t *testing.T) {
 		l.Track(c, http.StateNew)
 		l.Mark(c, false)
 	}
-	_, done := l.Yield(WithConn(t.Context(), &admitted))
+	_, done := l.Yield(withConn(t.Context(), &admitted))
 	done()
-	ctx, done := l.Yield(WithConn(t.Context(), &waiting))
+	ctx, done := l.Yield(withConn(t.Context(), &waiting))
 	defer done()
 	l.Track(&newest, http.StateNew)
 	if admitted.closed || !waiting.closed || ctx.Err() == nil {

@@ -129,7 +129,6 @@ type call struct {
 	session *query.Session
 	host    string
 	body    []byte
-	spare   object    // empty; the response may use its memory, which belongs to the connection
 	plan    plan.Plan // for the audit log; its Needs are those of the last allow
 }
 

@@ -3,7 +3,6 @@ package dynamodb
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -142,5 +141,5 @@ func (c *call) getItem(r *getRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return used.single(slices.Grow(c.spare, size+64).item("Item", g.projection.Project(g.item))), nil
+	return used.single(make(object, 0, size+64).item("Item", g.projection.Project(g.item))), nil
 }

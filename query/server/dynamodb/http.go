@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"compress/zlib"
-	"context"
 	"encoding/json"
 	"hash/crc32"
 	"io"
@@ -37,28 +36,35 @@ const (
 
 func (s *Service) requiresLogin() bool { return s.Signatures.Keys != nil }
 
-// handle answers a request.
-func (s *Service) handle(ctx context.Context, w *connection, r *http.Request) {
+// response is what a request is answered with, beside the headers.
+type response struct {
+	status int
+	body   []byte
+}
+
+// handle answers a request, whose context has its memory account. It sets the response's headers in h.
+func (s *Service) handle(h http.Header, r *http.Request) response {
 	if s.requiresLogin() {
-		allowOrigins(w.Header(), r)
+		allowOrigins(h, r)
 	}
 	switch {
 	case headerBytes(r) > maxHeaderBytes:
-		_ = refuse(w, failf(badRequest, "The request's headers may have %d bytes at most", maxHeaderBytes))
+		return refusal(h, failf(badRequest, "The request's headers may have %d bytes at most", maxHeaderBytes))
 	case !s.requiresLogin() && s.AllowsHost != nil && !s.AllowsHost(r.Host):
-		_ = refuse(w, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
+		return refusal(h, failf(accessDenied, "The host name %.100q is not allowed: connect by IP address or localhost, or add the name "+
 			"to this node's http_allowed_hosts setting", r.Host))
 	case r.URL.Path != "/":
-		w.WriteHeader(http.StatusNotFound)
+		return response{status: http.StatusNotFound}
 	case r.Method == http.MethodPost:
-		s.post(ctx, w, r)
+		return s.post(h, r)
 	case r.Method == http.MethodGet || r.Method == http.MethodHead: // for load balancers
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = w.Write([]byte("healthy: " + r.Host)) // into memory
-	case r.Method != http.MethodOptions:
-		w.Header().Set("Allow", "GET, HEAD, OPTIONS, POST")
-		w.WriteHeader(http.StatusMethodNotAllowed)
+		h.Set("Content-Type", "text/plain; charset=utf-8")
+		return response{http.StatusOK, []byte("healthy: " + r.Host)}
+	case r.Method == http.MethodOptions:
+		return response{status: http.StatusOK}
 	}
+	h.Set("Allow", "GET, HEAD, OPTIONS, POST")
+	return response{status: http.StatusMethodNotAllowed}
 }
 
 func headerBytes(r *http.Request) int {
@@ -90,19 +96,17 @@ func allowOrigins(h http.Header, r *http.Request) {
 	}
 }
 
-func (s *Service) post(ctx context.Context, w *connection, r *http.Request) {
+func (s *Service) post(h http.Header, r *http.Request) response {
 	arrived := metrics.Now()
-	account := s.Engine.Memory().Open()
-	defer account.Close()
 	_, name, _ := strings.Cut(r.Header.Get("X-Amz-Target"), "_20120810.")
-	c := &call{Service: s, ctx: budget.With(ctx, account), host: r.Host, spare: w.spare[:0]}
+	defer func() { s.Metrics.Requests().Observe(metrics.DynamoDB, operations[name].kind, arrived.Elapsed()) }()
+	c := &call{Service: s, ctx: r.Context(), host: r.Host}
 	body, err := c.run(r, name)
 	if err != nil {
-		s.Metrics.Requests().Failed(metrics.DynamoDB, refuse(w, err).kind())
-	} else {
-		respond(w, http.StatusOK, compressed(w.Header(), r, body))
+		s.Metrics.Requests().Failed(metrics.DynamoDB, failureOf(err).kind())
+		return refusal(h, err)
 	}
-	s.Metrics.Requests().Observe(metrics.DynamoDB, operations[name].kind, arrived.Elapsed())
+	return jsonResponse(h, http.StatusOK, compressed(h, r, body))
 }
 
 func (c *call) run(r *http.Request, name string) (_ []byte, err error) {
@@ -281,16 +285,13 @@ func compressed(h http.Header, r *http.Request, body []byte) []byte {
 
 var contentType = []string{"application/x-amz-json-1.0"}
 
-func respond(w http.ResponseWriter, status int, body []byte) {
-	h := w.Header()
+func jsonResponse(h http.Header, status int, body []byte) response {
 	h["Content-Type"] = contentType
 	h["X-Amz-Crc32"] = []string{strconv.FormatUint(uint64(crc32.ChecksumIEEE(body)), 10)}
-	w.WriteHeader(status)
-	_, _ = w.Write(body) // into memory
+	return response{status, body}
 }
 
-func refuse(w http.ResponseWriter, err error) *failure {
+func refusal(h http.Header, err error) response {
 	f := failureOf(err)
-	respond(w, f.status(), f.body())
-	return f
+	return jsonResponse(h, f.status(), f.body())
 }

@@ -28,12 +28,8 @@ func (s *Server) Drain(ctx context.Context) error {
 
 // cancelRequests cancels the running requests, gives them a moment to answer, and closes all connections.
 func (s *Server) cancelRequests() error {
-	s.interrupt(wire.Errorf(wire.CodeServer,
+	return s.http.Interrupt(wire.Errorf(wire.CodeServer,
 		"the request was cancelled, because the node is shutting down; a write may have been applied").WithState("57P01"))
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = s.http.Shutdown(ctx) // Close ends the rest
-	return s.http.Close()
 }
 
 // noteProbe records a readiness probe that has succeeded.

@@ -126,7 +126,6 @@ type Options struct {
 }
 
 const (
-	idleTimeout = 2 * time.Minute
 	// maxHeader bounds a request's head, in bytes.
 	maxHeader = 64 << 10
 	// maxPageSize bounds what a client may ask for, in rows.
@@ -148,7 +147,7 @@ func (o *Options) setDefaults() {
 	setDefault(&o.MaxSpool, 2*maxUpload)
 	setDefault(&o.MaxConcurrent, 256)
 	setDefault(&o.Connections, connlimit.New(4096))
-	setDefault(&o.HeaderTimeout, 10*time.Second)
+	setDefault(&o.HeaderTimeout, connlimit.HeaderTimeout)
 	setDefault(&o.BodyTimeout, 30*time.Second)
 	setDefault(&o.WriteTimeout, 30*time.Second)
 	setDefault(&o.PageSize, 5000)
@@ -162,7 +161,7 @@ func (o *Options) setDefaults() {
 // only writes the OpenAPI document.
 type Server struct {
 	opts    Options
-	http    http.Server
+	http    *connlimit.Server
 	slots   sched.RoleLimiter // one for each query that runs
 	closing chan struct{}     // closed by Shutdown: streams end after their page
 	once    sync.Once
@@ -173,7 +172,6 @@ type Server struct {
 
 	draining  chan struct{} // closed by Drain
 	drainOnce sync.Once
-	interrupt context.CancelCauseFunc   // cancels all requests
 	probed    atomic.Pointer[time.Time] // see Balanced
 
 	changesSent atomic.Int64
@@ -190,14 +188,8 @@ func New(o Options) *Server {
 	s := &Server{opts: o, closing: make(chan struct{}), origins: http.NewCrossOriginProtection()}
 	s.draining = make(chan struct{})
 	s.openapi = sync.OnceValues(func() ([]byte, error) { return json.Marshal(s.openAPI()) }) // few ask, and it costs 3 ms
-	s.http = http.Server{
-		Handler:           o.Connections.Handler(s.Handler()),
-		ReadHeaderTimeout: o.HeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog:    slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnContext: connlimit.WithConn, ConnState: o.Connections.Track,
-	}
-	requests, interrupt := context.WithCancelCause(context.Background())
-	s.interrupt, s.http.BaseContext = interrupt, func(net.Listener) context.Context { return requests }
+	s.http = o.Connections.NewServer(s.Handler(), maxHeader, o.Logger)
+	s.http.ReadHeaderTimeout = o.HeaderTimeout
 	if o.Registry != nil {
 		s.registerFeedMetrics(o.Registry)
 	}

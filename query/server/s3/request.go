@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -29,7 +30,7 @@ type request struct {
 	ctx     context.Context
 	id      string
 	memory  *budget.Account
-	client  budget.Client
+	client  *connlimit.Client
 
 	bucketName, key string // empty where the request is about no bucket or no object
 	query           url.Values
@@ -62,9 +63,7 @@ func (r *request) extendWrite() {
 func (r *request) write(data []byte) (sent int, _ error) {
 	for piece := range slices.Chunk(data, maxWrite) {
 		r.extendWrite()
-		r.client.Wait()
-		n, err := r.w.Write(piece)
-		r.client.Resume()
+		n, err := r.client.Write(piece)
 		sent += n
 		if err != nil {
 			return sent, err

@@ -28,10 +28,8 @@ const (
 	// maxHeader bounds a request's line and headers, in bytes.
 	maxHeader = 64 << 10
 
-	headerTimeout = 10 * time.Second
 	// stallTimeout is how long a client may send or accept nothing in the middle of a transfer.
 	stallTimeout = time.Minute
-	idleTimeout  = 2 * time.Minute
 )
 
 // maxWrite bounds the bytes that a client has to accept within one stallTimeout.
@@ -59,7 +57,7 @@ type Options struct {
 // Server answers S3's API.
 type Server struct {
 	opts     Options
-	http     http.Server
+	http     *connlimit.Server
 	running  atomic.Int64
 	slow     atomic.Int64 // those of running whose clients have been slow
 	counters *counters
@@ -69,11 +67,7 @@ type Server struct {
 func New(o Options) *Server {
 	s := &Server{opts: o}
 	s.counters = newCounters(o.Metrics, &s.running)
-	s.http = http.Server{
-		Handler: o.Connections.Handler(s), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog:  slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
-		ConnState: o.Connections.Track, ConnContext: connlimit.WithConn,
-	}
+	s.http = o.Connections.NewServer(s, maxHeader, o.Logger)
 	return s
 }
 
@@ -133,20 +127,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 // watchClient has the request's waits for its client counted, until the returned function is called.
 func (r *request) watchClient() (stop func()) {
-	s, conn, slow := r.server, connlimit.ConnOf(r.ctx), false
-	r.client.Pool, r.client.Holds, r.client.HangUp = s.opts.Engine.Memory(), r.memory.Held, func() { connlimit.HangUp(conn) }
-	r.client.Slow = func(waiting bool) {
-		if s.opts.Connections.Mark(conn, waiting); !slow {
+	s, slow := r.server, false
+	r.client = s.opts.Connections.Watch(r.w, r.Request, s.opts.Engine.Memory(), r.memory, func() {
+		if !slow {
 			slow = true
 			s.slow.Add(1)
 		}
-	}
-	s.opts.Connections.Mark(conn, false)
+	})
 	return func() {
 		if r.client.Done(); slow {
 			s.slow.Add(-1)
 		}
-		s.opts.Connections.Mark(conn, true)
 	}
 }
 
