@@ -1,10 +1,11 @@
 package httpapi
 
 import (
-	"mime"
+	"cmp"
 	"net/http"
-	"strconv"
 	"strings"
+
+	"github.com/munnerz/goautoneg"
 )
 
 // rowFormat says how the rows of a response are written.
@@ -25,73 +26,36 @@ func (q *BatchRequest) format() rowFormat {
 	return rowFormat{mediaType: jsonType, quoteBigints: q.BigintsAsStrings}
 }
 
-// acceptable has the q-values of the media ranges in an Accept header.
-type acceptable map[string]float64
-
-func acceptableTo(r *http.Request) acceptable {
-	all := r.Header.Values("Accept")
-	if len(all) == 0 {
-		return acceptable{"*/*": 1}
-	}
-	a := acceptable{}
-	for part := range strings.SplitSeq(strings.Join(all, ","), ",") {
-		kind, parameters, err := mime.ParseMediaType(strings.TrimSpace(part))
-		if err != nil {
-			continue
-		}
-		if kind == "application/ndjson" || kind == "application/jsonl" {
-			kind = ndjsonType
-		}
-		q, err := strconv.ParseFloat(parameters["q"], 64)
-		if valid := err == nil && q >= 0 && q <= 1; !valid {
-			q = 1
-		}
-		a[kind] = max(a[kind], q)
-	}
-	return a
+// mediaRanges has the names in an Accept header that choose a media type. Among equal q-values, the first one wins.
+var mediaRanges = []struct{ name, mediaType string }{
+	{ndjsonType, ndjsonType}, {"application/ndjson", ndjsonType}, {"application/jsonl", ndjsonType},
+	{jsonType, jsonType}, {csvType, csvType},
+	{"application/*", jsonType}, {"*/*", jsonType}, {"text/*", csvType},
 }
 
-// quality returns the q-value of the most specific range that covers a type, and how many wildcards that range has.
-func (a acceptable) quality(mediaType string) (q float64, wildcards int) {
-	group, _, _ := strings.Cut(mediaType, "/")
-	for wildcards, name := range []string{mediaType, group + "/*", "*/*"} {
-		if q, ok := a[name]; ok {
-			return q, wildcards
+// preferredType returns the media type that Accept gives the highest q-value, or "". It doesn't call
+// goautoneg.Negotiate, which accepts q=0, and lets the order of the header decide a tie.
+func preferredType(r *http.Request, offersCSV bool) (preferred string) {
+	header := cmp.Or(strings.Join(r.Header.Values("Accept"), ","), "*/*")
+	qValues := map[string]float64{}
+	for _, clause := range goautoneg.ParseAccept(strings.ToLower(header)) {
+		qValues[clause.Type+"/"+clause.SubType] = clause.Q
+	}
+	highest := 0.0
+	for _, m := range mediaRanges {
+		q, named := qValues[m.mediaType] // a type's own name overrides a wildcard
+		if !named {
+			q = qValues[m.name]
+		}
+		if q > highest && (offersCSV || m.mediaType != csvType) {
+			preferred, highest = m.mediaType, q
 		}
 	}
-	return 0, 0
-}
-
-// json returns the kind of JSON to send, or "". A client that names NDJSON gets it whatever its q-value, because
-// existing clients may rely on getting all pages.
-func (a acceptable) json() string {
-	switch {
-	case a[ndjsonType] > 0:
-		return ndjsonType
-	case a[jsonType] > 0, a["application/*"] > 0, a["*/*"] > 0:
-		return jsonType
-	}
-	return ""
-}
-
-// prefersCSV compares CSV with JSON. JSON wins a tie, unless the client has named only CSV.
-func (a acceptable) prefersCSV() bool {
-	csv, csvWildcards := a.quality(csvType)
-	if csvWildcards > 0 && a.json() != "" { // a client that has never named CSV expects JSON
-		return false
-	}
-	json, jsonWildcards := a.quality(jsonType)
-	return csv > a[ndjsonType] && (csv > json || csv == json && jsonWildcards > 0)
+	return preferred
 }
 
 // negotiate returns the media type of the response, or "" if the client accepts none that the request can have.
-func negotiate(r *http.Request) string {
-	a := acceptableTo(r)
-	if a.prefersCSV() && whyNoCSV(r) == "" {
-		return csvType
-	}
-	return a.json()
-}
+func negotiate(r *http.Request) string { return preferredType(r, whyNoCSV(r) == "") }
 
 // whyNoCSV says why a request cannot be answered in CSV, or returns "".
 func whyNoCSV(r *http.Request) string {

@@ -18,10 +18,10 @@ func TestAcceptChoosesTheFormat(t *testing.T) {
 	s := newServer(t, pages(t, 1, 0), nil)
 	for want, headers := range map[string][]string{
 		csvType: {"text/csv", "TEXT/CSV; charset=utf-8", "text/*", "text/csv, */*", "application/json;q=0.9, text/csv",
-			"application/x-ndjson;q=0.1, text/csv;q=0.2"},
+			"application/x-ndjson;q=0.1, text/csv;q=0.2", "text/*, */*;q=0.5"},
 		jsonType: {"*/*", "text/csv, application/json", "text/csv;q=0.5, */*", "text/*, */*", "text/html, */*;q=0.8",
-			"text/*, */*;q=0.5"},
-		ndjsonType:  {"text/csv, application/jsonl", "application/json, application/x-ndjson;q=0.1"},
+			"", "*/*, text/csv;q=0.5", "application/json, application/x-ndjson;q=0.1"},
+		ndjsonType:  {"text/csv, application/jsonl", "application/json, application/x-ndjson", "*/*, application/x-ndjson"},
 		problemType: {"text/csv;q=0", "text/*, text/csv;q=0"},
 	} {
 		for _, accept := range headers {

@@ -42,7 +42,7 @@ func (s *Server) queryInDatabase(w http.ResponseWriter, r *http.Request, q *Quer
 		p = d.add(meterOf(r), q.CQL, q.Params)
 	}
 	d.several = len(d.statements) > 1
-	if p == nil && d.several && (acceptableTo(r).json() != jsonType || given(q.Params)) {
+	if p == nil && d.several && (preferredType(r, false) != jsonType || given(q.Params)) {
 		p = invalidf("several statements in \"cql\" cannot have params or a streamed response: use /v1/batch")
 	}
 	if p != nil {
