@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Read is os.ReadFile followed by Decode.
@@ -27,23 +28,13 @@ func Read(path string) ([]byte, error) {
 // Decode removes a byte order mark, and converts the text to UTF-8 if the mark is that of UTF-16. All other bytes stay
 // as they are. That includes CRLF, which may be part of a quoted value, so the caller's parser must accept it.
 func Decode(raw []byte) ([]byte, error) {
-	order := unicode.LittleEndian
-	switch {
-	case bytes.HasPrefix(raw, []byte("\xFF\xFE\x00\x00")), bytes.HasPrefix(raw, []byte("\x00\x00\xFE\xFF")):
+	if bytes.HasPrefix(raw, []byte("\xFF\xFE\x00\x00")) || bytes.HasPrefix(raw, []byte("\x00\x00\xFE\xFF")) {
 		return nil, errors.New("the encoding UTF-32 is not supported: save the text as UTF-8")
-	case bytes.HasPrefix(raw, []byte("\xFE\xFF")):
-		order = unicode.BigEndian
-	case !bytes.HasPrefix(raw, []byte("\xFF\xFE")):
-		return bytes.TrimPrefix(raw, []byte("\uFEFF")), nil
 	}
-	utf16 := unicode.UTF16(order, unicode.IgnoreBOM)
-	text, err := utf16.NewDecoder().Bytes(raw[2:])
-	if err != nil {
-		return nil, err
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), raw)
+	// The decoder of UTF-16 silently replaces invalid code units with U+FFFD, which would change a value or a password.
+	if converted := !bytes.HasSuffix(raw, text); converted && bytes.Contains(text, []byte("\uFFFD")) {
+		return nil, errors.New("the text begins as UTF-16, but is not valid in that encoding, or contains U+FFFD: save it as UTF-8")
 	}
-	// The decoder silently replaces invalid code units, which would change a value or a password.
-	if again, err := utf16.NewEncoder().Bytes(text); err != nil || !bytes.Equal(again, raw[2:]) {
-		return nil, errors.New("the text begins as UTF-16, but is not valid in that encoding: save it as UTF-8")
-	}
-	return text, nil
+	return text, err
 }
