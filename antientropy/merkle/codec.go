@@ -3,9 +3,10 @@ package merkle
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
+	"math"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -97,80 +98,43 @@ func AppendLists(dst []byte, lists [][]uint64) []byte {
 }
 
 // decoder reads; the first failure sticks.
-type decoder struct {
-	b   []byte
-	err error
-}
+type decoder struct{ fields.Reader }
 
-func (d *decoder) fail(format string, args ...any) {
-	if d.err == nil {
-		d.err = fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
-	}
-	d.b = nil
-}
+func newDecoder(b []byte) decoder { return decoder{fields.Reader{Rest: b, Invalid: ErrInvalid}} }
 
-func (d *decoder) byte() byte {
-	if len(d.b) == 0 {
-		d.fail("cut short")
-		return 0
-	}
-	v := d.b[0]
-	d.b = d.b[1:]
-	return v
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.fail("no number")
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
+func (d *decoder) uvarint() uint64 { return d.Uvarint("number", math.MaxUint64) }
 
 // count reads a number of things that take at least size bytes each, at most limit.
 func (d *decoder) count(size int, limit uint64) int {
-	n := d.uvarint()
-	if n > limit || n*uint64(size) > uint64(len(d.b)) {
-		d.fail("%d things, at most %d are allowed", n, min(limit, uint64(len(d.b)/size)))
+	n := d.Uvarint("count", limit)
+	if n*uint64(size) > uint64(len(d.Rest)) {
+		d.Fail("count")
 		return 0
 	}
 	return int(n)
 }
 
-// bytes gives a view, never nil.
-func (d *decoder) bytes(limit int) []byte {
-	n := d.count(1, uint64(limit))
-	v := d.b[:n:n]
-	d.b = d.b[n:]
-	if v == nil {
-		v = []byte{}
-	}
-	return v
-}
+// bytes gives a view, which is nil only after a failure.
+func (d *decoder) bytes(limit int) []byte { return d.Take("key", d.count(1, uint64(limit))) }
 
 func (d *decoder) word() uint64 {
-	if len(d.b) < 8 {
-		d.fail("cut short")
-		return 0
+	if b := d.Take("hash", 8); b != nil {
+		return binary.LittleEndian.Uint64(b)
 	}
-	v := binary.LittleEndian.Uint64(d.b)
-	d.b = d.b[8:]
-	return v
+	return 0
 }
 
 func (d *decoder) bound(before *Bound) Bound {
-	kind := d.byte()
+	kind := d.Byte("bound")
 	if kind == sameKey {
 		if before.Kind != BehindRow {
-			d.fail("a bound that shares no key")
+			d.Fail("bound: it shares no key")
 			return Bound{}
 		}
 		return Bound{Kind: BehindRow, Token: before.Token, Key: before.Key, Clustering: d.bytes(row.MaxClusteringBytes)}
 	}
 	if kind > sameKey {
-		d.fail("bound of kind %d", kind)
+		d.Fail("kind of bound")
 		return Bound{}
 	}
 	b := Bound{Kind: BoundKind(kind), Token: vnodes.Token(uint64(before.Token) + d.uvarint())}
@@ -186,28 +150,28 @@ func (d *decoder) bound(before *Bound) Bound {
 func (d *decoder) interval(before *Bound) (iv Interval) {
 	iv.Lower = d.bound(before)
 	iv.Upper = d.bound(&iv.Lower)
-	if d.err == nil && iv.Lower.Compare(&iv.Upper) >= 0 {
-		d.fail("an interval that ends before it begins")
+	if d.Err == nil && iv.Lower.Compare(&iv.Upper) >= 0 {
+		d.Fail("interval: it ends before it begins")
 	}
 	pieces := d.uvarint()
 	if pieces&1 == 0 {
 		if pieces>>1 < 2 || pieces>>1 > MaxRoot || !iv.Tokens() {
-			d.fail("%d even parts", pieces>>1)
+			d.Fail("number of even parts")
 			return iv
 		}
 		iv.Even = int(pieces >> 1)
 		return iv
 	}
 	if pieces>>1 > Fanout {
-		d.fail("%d cuts", pieces>>1)
+		d.Fail("number of cuts")
 		return iv
 	}
 	last := &iv.Lower
 	for range pieces >> 1 {
 		iv.Cuts = append(iv.Cuts, d.bound(last))
 		next := &iv.Cuts[len(iv.Cuts)-1]
-		if d.err != nil || last.Compare(next) >= 0 || next.Compare(&iv.Upper) >= 0 {
-			d.fail("cuts out of order")
+		if d.Err != nil || last.Compare(next) >= 0 || next.Compare(&iv.Upper) >= 0 {
+			d.Fail("order of cuts")
 			return iv
 		}
 		last = next
@@ -217,41 +181,33 @@ func (d *decoder) interval(before *Bound) (iv Interval) {
 
 // DecodeIntervals reads intervals in place, checks every invariant of theirs, and that they ascend.
 func DecodeIntervals(b []byte) ([]Interval, error) {
-	d := decoder{b: b}
+	d := newDecoder(b)
 	n := d.count(4, MaxIntervals)
 	ivs := make([]Interval, 0, min(n, 64))
 	before, pieces := &origin, 0
 	for range n {
 		iv := d.interval(before)
-		if d.err == nil && before.Compare(&iv.Lower) > 0 {
-			d.fail("intervals out of order")
+		if d.Err == nil && before.Compare(&iv.Lower) > 0 {
+			d.Fail("order of intervals")
 		}
 		if pieces += iv.Pieces(); pieces > MaxPieces {
-			d.fail("more than %d pieces", MaxPieces)
+			d.Fail("number of pieces")
 		}
-		if d.err != nil {
-			return nil, d.err
+		if d.Err != nil {
+			return nil, d.Err
 		}
 		ivs = append(ivs, iv)
 		upper := iv.Upper
 		before = &upper
 	}
-	return ivs, d.end()
-}
-
-// end checks that nothing is left.
-func (d *decoder) end() error {
-	if d.err == nil && len(d.b) > 0 {
-		d.fail("%d bytes behind the end", len(d.b))
-	}
-	return d.err
+	return ivs, d.End("intervals")
 }
 
 // DecodeBound reads one bound that stands alone.
 func DecodeBound(b []byte) (Bound, error) {
-	d := decoder{b: b}
+	d := newDecoder(b)
 	bound := d.bound(&origin)
-	return bound, d.end()
+	return bound, d.End("bound")
 }
 
 // EncodeBound writes one bound that stands alone.
@@ -259,19 +215,19 @@ func EncodeBound(b *Bound) []byte { return AppendBound(nil, b, &origin) }
 
 // DecodeSums reads sums.
 func DecodeSums(b []byte) ([]Sum, error) {
-	d := decoder{b: b}
+	d := newDecoder(b)
 	sums := make([]Sum, d.count(1, MaxPieces))
 	for i := range sums {
 		if sums[i].Items = d.uvarint(); sums[i].Items > 0 {
 			sums[i].Hash = d.word()
 		}
 	}
-	return sums, d.end()
+	return sums, d.End("sums")
 }
 
 // DecodeLists reads lists of hashes.
 func DecodeLists(b []byte) ([][]uint64, error) {
-	d := decoder{b: b}
+	d := newDecoder(b)
 	lists := make([][]uint64, d.count(1, MaxIntervals))
 	for i := range lists {
 		n := d.count(8, MaxHashes)
@@ -283,5 +239,5 @@ func DecodeLists(b []byte) ([][]uint64, error) {
 			lists[i][j] = d.word()
 		}
 	}
-	return lists, d.end()
+	return lists, d.End("lists")
 }

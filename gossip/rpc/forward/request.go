@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 )
 
@@ -68,49 +69,27 @@ var errMalformed = &rpc.RemoteError{Code: rpc.CodeInvalid, Message: "malformed f
 
 // decodeRequest reads a request in place.
 func decodeRequest(body []byte) (r request, err error) {
-	d := decoder{rest: body}
-	head := d.take(2 + len(r.digest))
-	if d.failed {
-		return r, errMalformed
-	}
-	r.verb, r.source, r.digest = rpc.Verb(head[0]), source(head[1]), digest(head[2:])
+	d := newDecoder(body)
+	r.verb, r.source, r.digest = rpc.Verb(d.Byte("verb")), source(d.Byte("source")), d.ID("digest")
 	if r.source == carried {
-		r.payload = d.take(d.number())
+		r.payload = d.Take("payload", d.number())
 	} else {
-		copy(r.holder[:], d.take(len(r.holder)))
+		r.holder = d.ID("holder")
 		r.patience = time.Duration(d.number()) * time.Millisecond
 	}
-	if r.template = d.rest; d.failed || r.source < carried || r.source > held {
+	if r.template = d.Rest; d.Err != nil || r.source < carried || r.source > held {
 		return r, errMalformed
 	}
 	return r, nil
 }
 
 // decoder reads fields until one is malformed.
-type decoder struct {
-	rest   []byte
-	failed bool
-}
+type decoder struct{ fields.Reader }
+
+func newDecoder(b []byte) decoder { return decoder{fields.Reader{Rest: b, Invalid: errMalformed}} }
 
 // number reads a uvarint of at most limits.Frame.
-func (d *decoder) number() int {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 || v > limits.Frame {
-		d.failed = true
-		return 0
-	}
-	d.rest = d.rest[n:]
-	return int(v)
-}
-
-func (d *decoder) take(n int) (b []byte) {
-	if n > len(d.rest) {
-		d.failed = true
-		return nil
-	}
-	b, d.rest = d.rest[:n], d.rest[n:]
-	return b
-}
+func (d *decoder) number() int { return int(d.Uvarint("number", limits.Frame)) }
 
 // step is one element of a template.
 type step struct {
@@ -124,21 +103,21 @@ func (s *step) append(dst []byte) []byte {
 }
 
 func (d *decoder) step() step {
-	literal, start := d.take(d.number()), d.number()
+	literal, start := d.Take("literal", d.number()), d.number()
 	return step{literal, start, start + d.number()}
 }
 
 // assemble builds a body, in memory from package buffers.
 func assemble(template, payload []byte) ([]byte, error) {
 	size := 0
-	for d := (decoder{rest: template}); len(d.rest) > 0; {
+	for d := newDecoder(template); len(d.Rest) > 0; {
 		s := d.step()
-		if size += len(s.literal) + s.end - s.start; d.failed || s.end > len(payload) || size > limits.Frame {
+		if size += len(s.literal) + s.end - s.start; d.Err != nil || s.end > len(payload) || size > limits.Frame {
 			return nil, errMalformed
 		}
 	}
 	body := buffers.Get(size)
-	for d := (decoder{rest: template}); len(d.rest) > 0; {
+	for d := newDecoder(template); len(d.Rest) > 0; {
 		s := d.step()
 		body = append(append(body, s.literal...), payload[s.start:s.end]...)
 	}
