@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -95,10 +95,8 @@ func (r *Repairer) agreeOn(ctx context.Context, t *task, call uint64) error {
 // await makes a task busy, once it isn't.
 func (r *Repairer) await(ctx context.Context, t *task) error {
 	for !r.claim(t) {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(busyWait):
+		if err := clock.Sleep(ctx, busyWait); err != nil {
+			return err
 		}
 	}
 	return nil

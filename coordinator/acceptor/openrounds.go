@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/view"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -60,10 +61,7 @@ func (o *openVotes) lingering(
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for pause := time.Millisecond; len(awaited) > 0 && ctx.Err() == nil; pause = min(2*pause, votePoll) {
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = clock.Sleep(ctx, pause) // the loop checks ctx
 		o.mu.Lock()
 		maps.DeleteFunc(awaited, func(name string, v openVote) bool { return o.byName[name].opening != v.opening })
 		o.mu.Unlock()

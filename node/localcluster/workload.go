@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -104,10 +105,7 @@ func (w *Workload) run(ctx context.Context, wr *writer) {
 	for next := wr.id; ctx.Err() == nil; next++ {
 		c, err := w.Nodes[next%len(w.Nodes)].Dial(ctx)
 		if err != nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(connectPause):
-			}
+			_ = clock.Sleep(ctx, connectPause) // the loop checks ctx
 			continue
 		}
 		w.writeThrough(ctx, c, wr)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
@@ -75,12 +76,8 @@ func (b *backoff) wait(ctx context.Context, via *stallGuard, err error) error {
 	if pause == maxBackoff {
 		_, _ = fmt.Fprintln(tty.Stderr, "S3 keeps failing; retrying:", err)
 	}
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(pause/2 + rand.N(pause/2)):
-		return nil
-	}
+	_ = clock.Sleep(ctx, pause/2+rand.N(pause/2)) // the cause says more
+	return context.Cause(ctx)
 }
 
 // stallGuard is an HTTP transport that ends requests which stall. Only time spent waiting for the server counts, so a

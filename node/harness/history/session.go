@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // Session is one client session. It does one statement at a time.
@@ -46,12 +47,7 @@ func (s *Session) pause(ctx context.Context) {
 }
 
 func (s *Session) sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d | 1)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	_ = clock.Sleep(ctx, d|1) // the callers check ctx
 }
 
 // write runs a statement that changes something, at the suite's level (but see Options.Vary), stamped if the session hops.

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 const (
@@ -97,7 +99,8 @@ func (k Kind) record(ctx context.Context, d time.Duration, out io.Writer) error 
 			return ErrBusy
 		}
 		defer pprof.StopCPUProfile()
-		return sleep(ctx, d)
+		_ = clock.Sleep(ctx, d) // the cause says more
+		return context.Cause(ctx)
 	case "trace":
 		return recordTrace(ctx, d, out, maxTraceBytes)
 	case "mutex":
@@ -134,8 +137,8 @@ func (k Kind) writeChange(ctx context.Context, d time.Duration, out io.Writer) e
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, d); err != nil {
-		return err
+	if clock.Sleep(ctx, d) != nil {
+		return context.Cause(ctx)
 	}
 	after, err := k.totals()
 	if err != nil {
@@ -156,7 +159,7 @@ func recordTrace(ctx context.Context, d time.Duration, out io.Writer, limit int)
 	if trace.Start(&traceWriter{out, limit, cancel}) != nil {
 		return ErrBusy
 	}
-	_ = sleep(ctx, d) // the cause is read after Stop, whose last writes can exceed the limit too
+	_ = clock.Sleep(ctx, d) // the cause is read after Stop, whose last writes can exceed the limit too
 	trace.Stop()
 	return context.Cause(ctx)
 }
@@ -175,13 +178,4 @@ func (w *traceWriter) Write(p []byte) (int, error) {
 		return 0, ErrTooLarge
 	}
 	return w.out.Write(p)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

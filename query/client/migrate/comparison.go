@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
@@ -280,8 +281,8 @@ func (c *comparison) spawn(ctx context.Context, t *source, weight int64, task fu
 // between the reads of the two clusters may have hidden a difference.
 func (c *comparison) rereadCounters(ctx context.Context, p *part, rows []*cells.Row) error {
 	return c.spawn(ctx, p.table, int64(len(rows))*bytesPerSuspect, func() error {
-		if err := sleep(ctx, c.delay); err != nil {
-			return err
+		if clock.Sleep(ctx, c.delay) != nil {
+			return context.Cause(ctx)
 		}
 		still, err := c.stillEqual(ctx, p.table, rows)
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // A pass has caught up with the time T only if all of this holds:
@@ -34,8 +36,8 @@ func (m *migration) repeat(ctx context.Context) error {
 			schema.settlesBy = time.Now().Add(schemaAgreement) // The next change may reach another node first.
 		}
 		if again {
-			if err := sleep(ctx, restBetween); err != nil {
-				return err
+			if clock.Sleep(ctx, restBetween) != nil {
+				return context.Cause(ctx)
 			}
 		}
 		began = time.Now()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/cells"
 )
 
@@ -147,8 +148,8 @@ func (g *switchGuard) search(ctx context.Context, t *source, s *sample, ahead in
 		return switchedError(t, s.row(), ahead)
 	}
 	if undated { // The watchers of other counters may still see the source change.
-		if err := sleep(ctx, g.c.delay); err != nil || evident() {
-			return err
+		if clock.Sleep(ctx, g.c.delay) != nil || evident() {
+			return context.Cause(ctx)
 		}
 		return switchedError(t, s.row(), 0)
 	}
@@ -207,8 +208,8 @@ func (g *switchGuard) confirm(ctx context.Context, leads []lead) error {
 	if len(leads) == 0 {
 		return nil
 	}
-	if err := sleep(ctx, g.c.delay); err != nil {
-		return err
+	if clock.Sleep(ctx, g.c.delay) != nil {
+		return context.Cause(ctx)
 	}
 	for _, l := range leads {
 		now, err := again(ctx, l.table, l.key)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 )
@@ -38,16 +39,6 @@ type watcher struct {
 	hopeless  bool // a correction was refused, or has no timestamp that is safe
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return context.Cause(ctx)
-}
-
 func (w *watcher) run(ctx context.Context) (verdict, error) {
 	for {
 		fixes, err := w.step(ctx)
@@ -76,8 +67,8 @@ func (w *watcher) run(ctx context.Context) (verdict, error) {
 			wait = w.delay
 		}
 		w.waited += wait
-		if err := sleep(ctx, wait); err != nil {
-			return isUndecided, err
+		if clock.Sleep(ctx, wait) != nil {
+			return isUndecided, context.Cause(ctx)
 		}
 	}
 }
