@@ -52,6 +52,7 @@ func TestConnectionsFollowHTTP(t *testing.T) {
 		"HTTP/1.0":           {"GET / HTTP/1.0\r\nHost: localhost\r\n\r\n" + last, "200 healthy:"},
 		"an unread body":     {fmt.Sprintf("PUT / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", len(last), last), "405"},
 		"a body too large":   {post + "Content-Length: 20000000\r\n\r\n" + last, `413 {"__type`},
+		"all of it is sent":  {post + "Content-Length: 20000000\r\n\r\n" + strings.Repeat(" ", 20_000_000), `413 {"__type`},
 		"two lengths":        {post + "Content-Length: 2\r\nContent-Length: 3\r\n\r\n{} " + last, "400 400 Bad"},
 		"a name with space":  {post + "Content-Length : 2\r\n\r\n" + last, "400 400 Bad"},
 		"no host":            {"GET / HTTP/1.1\r\n\r\n" + last, "400 400 Bad"},

@@ -17,6 +17,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/nodedb/nodedb/query/objectstore"
+	"github.com/nodedb/nodedb/query/server/connlimit"
 	"github.com/nodedb/nodedb/query/server/sigv4"
 )
 
@@ -138,7 +139,7 @@ func (l *slowLink) Write(p []byte) (int, error) {
 func TestSlowClientIsNotCutOff(t *testing.T) {
 	for rate, served := range map[int]bool{8000: true, 1: false} {
 		link := &slowLink{ResponseRecorder: httptest.NewRecorder(), bytesPerSecond: rate}
-		r := &request{w: link, control: http.NewResponseController(link)}
+		r := &request{w: link, control: http.NewResponseController(link), client: &connlimit.Client{ResponseWriter: link}}
 		r.sendXML(http.StatusOK, strings.Repeat("a", objectstore.ChunkBytes))
 		if got := link.Body.Len(); (got > objectstore.ChunkBytes) != served {
 			t.Errorf("a client that accepts %d bytes a second got %d bytes", rate, got)
