@@ -89,9 +89,9 @@ func appendAbsences(dst []byte, absences row.Absences) []byte {
 }
 
 func (r *reader) absences() (absences row.Absences) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		a := row.Absence{Host: r.id(), Epoch: r.number(math.MaxUint64)}
-		for debts := r.count(); debts > 0 && r.err == nil; debts-- {
+		for debts := r.count(); debts > 0 && r.Err == nil; debts-- {
 			a.Debts = append(a.Debts, r.debt())
 		}
 		absences = append(absences, a)
@@ -101,14 +101,14 @@ func (r *reader) absences() (absences row.Absences) {
 
 func (r *reader) debt() row.Debt {
 	d := row.Debt{Kind: row.DebtKind(r.number(uint64(row.Owes)))}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		d.Tables = append(d.Tables, r.storage())
 	}
 	if !slices.IsSorted(d.Tables) {
 		r.fail("order of tables")
 	}
 	last := vnodes.FirstBoundary
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		start, end := vnodes.Token(r.number(math.MaxUint64)), vnodes.Token(r.number(math.MaxUint64))
 		span := vnodes.Range{Start: start, End: end, After: r.text(), Through: r.text()}
 		if span.Lower().Less(last) || !span.Lower().Less(span.Upper()) {

@@ -155,7 +155,7 @@ func appendConfirmations(dst []byte, e *Entry) []byte {
 
 func (r *reader) confirmations(e *Entry) {
 	e.Ring, e.Deferred = r.epoch(), r.storageIDs()
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		e.Confirmations = append(e.Confirmations, Confirmation{r.id(), r.duration(), r.epoch(), r.epoch(), r.bool()})
 	}
 }
@@ -198,7 +198,7 @@ func appendStorageIDs(dst []byte, ids []row.StorageID) []byte {
 }
 
 func (r *reader) storageIDs() (ids []row.StorageID) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		ids = append(ids, r.storage())
 	}
 	return ids
@@ -214,7 +214,7 @@ func appendSpansByID[V comparable](dst []byte, all map[row.StorageID]row.Spans[V
 
 func readSpansByID[V comparable](r *reader, readValue func() V) map[row.StorageID]row.Spans[V] {
 	all := map[row.StorageID]row.Spans[V]{}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		id := r.storage()
 		all[id] = readSpans(r, readValue)
 	}

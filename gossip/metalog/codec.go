@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 )
 
 func appendNumber(dst []byte, n uint64) []byte { return binary.AppendUvarint(dst, n) }
@@ -40,64 +41,18 @@ func appendPlace(dst []byte, p *vnodes.Place) []byte {
 	return appendTokens(appendNumber(appendText(dst, p.Rack), uint64(p.Weight)), p.Tokens)
 }
 
-// reader takes values off the front of b. The first mistake stays in err; what is read after it is zero. Bytes are
-// canonical: what reads without an error is written back as it was.
-type reader struct {
-	b   []byte
-	err error
-}
+// reader reads the fields of the log's formats. Bytes are canonical: what reads without an error is written back as it was.
+type reader struct{ fields.Reader }
 
-func (r *reader) fail(what string) {
-	if r.err == nil {
-		r.err = fmt.Errorf("%w: bad %s", ErrCorrupt, what)
-	}
-	r.b = nil
-}
+func newReader(b []byte) reader { return reader{fields.Reader{Rest: b, Invalid: ErrCorrupt}} }
 
-func (r *reader) take(n int, what string) []byte {
-	if len(r.b) < n {
-		r.fail(what)
-		return nil
-	}
-	taken := r.b[:n]
-	r.b = r.b[n:]
-	return taken
-}
-
-func (r *reader) byte() byte {
-	if b := r.take(1, "byte"); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *reader) bool() bool {
-	v := r.byte()
-	if v > 1 {
-		r.fail("flag")
-	}
-	return v == 1
-}
-
-func (r *reader) id() (id [16]byte) {
-	copy(id[:], r.take(len(id), "id"))
-	return id
-}
-
-func (r *reader) number(highest uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > highest || n > 1 && r.b[n-1] == 0 {
-		r.fail("number")
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// count reads how many follow; each takes a byte or more, which bounds what hostile bytes make us allocate.
-func (r *reader) count() int { return int(r.number(uint64(len(r.b)))) }
-
-func (r *reader) text() string { return string(r.take(r.count(), "text")) }
+func (r *reader) fail(what string)             { r.Fail(what) }
+func (r *reader) byte() byte                   { return r.Byte("byte") }
+func (r *reader) bool() bool                   { return r.Bool("flag") }
+func (r *reader) id() [16]byte                 { return r.ID("id") }
+func (r *reader) number(highest uint64) uint64 { return r.Canonical("number", highest) }
+func (r *reader) count() int                   { return r.Count("count") }
+func (r *reader) text() string                 { return r.Text("text") }
 
 func (r *reader) state() vnodes.NodeState {
 	s := vnodes.NodeState(r.byte())
@@ -110,7 +65,7 @@ func (r *reader) state() vnodes.NodeState {
 
 func (r *reader) tokens() []vnodes.Token {
 	n := r.count()
-	raw := r.take(n*8, "tokens")
+	raw := r.Take("tokens", n*8)
 	if n == 0 || raw == nil {
 		return nil
 	}
@@ -137,11 +92,8 @@ func (r *reader) place() *vnodes.Place {
 
 // end gives the first mistake; bytes left over are one.
 func (r *reader) end(what string) error {
-	if r.err == nil && len(r.b) > 0 {
-		r.fail(fmt.Sprintf("%d bytes after the end", len(r.b)))
-	}
-	if r.err != nil {
-		return fmt.Errorf("%s: %w", what, r.err)
+	if err := r.End("length"); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }

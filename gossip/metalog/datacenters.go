@@ -92,7 +92,7 @@ func appendDatacenters(dst []byte, ds vnodes.Datacenters) []byte {
 }
 
 func (r *reader) datacenters() (ds vnodes.Datacenters) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		d := r.datacenter()
 		if len(ds) > 0 && ds[len(ds)-1].Name >= d.Name {
 			r.fail("order of datacenters")

@@ -265,7 +265,7 @@ func (e *Entry) Append(dst []byte) []byte {
 
 // DecodeEntry reads an entry. Errors wrap ErrUnknown (a newer nodedb wrote it) or ErrCorrupt.
 func DecodeEntry(b []byte) (*Entry, error) {
-	r := reader{b: b}
+	r := newReader(b)
 	v := r.byte()
 	if v > EntryVersion {
 		return nil, fmt.Errorf("%w: entry of version %d, this nodedb knows %d", ErrUnknown, v, EntryVersion)
@@ -274,7 +274,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	switch e.Kind {
 	case EntryFound:
 		e.Found = &Founding{ClusterID: r.id(), Name: r.text()}
-		for n := r.count(); n > 0 && r.err == nil; n-- {
+		for n := r.count(); n > 0 && r.Err == nil; n-- {
 			e.Found.Nodes = append(e.Found.Nodes, r.node())
 		}
 		if v >= firstClusterVersion {
@@ -313,7 +313,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	case EntrySecret:
 		e.Secret = r.secret()
 	default:
-		if r.err == nil {
+		if r.Err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)
 		}
 	}
@@ -327,7 +327,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 }
 
 func (r *reader) steps(version byte) (steps []Step) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		s := Step{Host: r.id(), From: r.state(), To: r.state(), Tokens: r.tokens()}
 		if version >= 5 {
 			s.Place = r.place()

@@ -35,12 +35,12 @@ func (v *founderVote) append(dst []byte) []byte {
 }
 
 func decodeFounderVote(b []byte) (*founderVote, error) {
-	r := reader{b: b}
-	if v := r.byte(); r.err == nil && v != founderVersion {
+	r := newReader(b)
+	if v := r.byte(); r.Err == nil && v != founderVersion {
 		return nil, fmt.Errorf("%w: bootstrap vote of version %d, this nodedb knows %d", ErrUnknown, v, founderVersion)
 	}
 	v := &founderVote{}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		v.set = append(v.set, r.text())
 	}
 	raw := r.text()

@@ -109,7 +109,7 @@ func appendRaises(dst []byte, list []Raise) []byte {
 }
 
 func (r *reader) raises() (list []Raise) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		id, from := r.horizon()
 		list = append(list, Raise{Table: id, From: from, To: r.timestamp()})
 	}
@@ -126,7 +126,7 @@ func appendHorizons(dst []byte, h row.Horizons) []byte {
 
 func (r *reader) horizons() row.Horizons {
 	all := row.Horizons{Epoch: r.number(math.MaxUint64), Tables: map[row.StorageID]row.Horizon{}}
-	for n, last := r.count(), row.StorageID(0); n > 0 && r.err == nil; n-- {
+	for n, last := r.count(), row.StorageID(0); n > 0 && r.Err == nil; n-- {
 		id, h := r.horizon()
 		if id <= last {
 			r.fail("order of horizons")

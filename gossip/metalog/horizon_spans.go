@@ -151,7 +151,7 @@ func appendSpans[V comparable](dst []byte, spans row.Spans[V], appendValue func(
 
 func readSpans[V comparable](r *reader, readValue func() V) (spans row.Spans[V]) {
 	var values []V
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		values = append(values, readValue())
 	}
 	last := vnodes.MinToken
@@ -188,7 +188,7 @@ func (r *reader) raisedSpans(e *Entry) {
 		e.Raises[i].Tokens = readSpans(r, r.bool)
 	}
 	e.Witnessed = r.number(math.MaxUint64)
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		e.Absent = append(e.Absent, r.id())
 	}
 }
@@ -220,13 +220,13 @@ func (r *reader) splitHorizons(s *State) {
 		_, h := r.horizon()
 		return h
 	}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		s.Horizons.Set(r.storage(), readSpans(r, readValue))
 	}
 	s.Attendance = map[row.StorageID]Attendance{}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		id, a := r.storage(), Attendance{r.agreement(), map[vnodes.HostID]Agreement{}}
-		for absent := r.count(); absent > 0 && r.err == nil; absent-- {
+		for absent := r.count(); absent > 0 && r.Err == nil; absent-- {
 			host := r.id()
 			a.Absent[host] = r.agreement()
 		}

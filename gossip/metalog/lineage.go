@@ -259,9 +259,9 @@ func appendLineage(dst []byte, lineage []Fork) []byte {
 }
 
 func (r *reader) lineage() (lineage []Fork) {
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		f := Fork{Generation: r.number(math.MaxUint64), Decided: r.number(math.MaxUint64)}
-		for k := r.count(); k > 0 && r.err == nil; k-- {
+		for k := r.count(); k > 0 && r.Err == nil; k-- {
 			f.TakenOver = append(f.TakenOver, r.id())
 		}
 		lineage = append(lineage, f)

@@ -41,7 +41,7 @@ func appendSecret(dst []byte, s Secret) []byte {
 
 func (r *reader) secret() Secret {
 	s := Secret{Epoch: r.number(1<<64 - 1), Generation: r.number(1<<64 - 1), Provisional: r.bool()}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		s.Keys = append(s.Keys, []byte(r.text()))
 	}
 	return s

@@ -194,13 +194,13 @@ func (s *State) version() byte {
 // DecodeState reads a snapshot, and builds the ring. Errors wrap ErrUnknown or ErrCorrupt.
 func DecodeState(b []byte) (*State, error) {
 	const anyNumber = 1<<64 - 1
-	r := reader{b: b}
+	r := newReader(b)
 	v := r.byte()
-	if r.err == nil && (v < 1 || v > stateVersion) {
+	if r.Err == nil && (v < 1 || v > stateVersion) {
 		return nil, fmt.Errorf("%w: snapshot of version %d, this nodedb knows %d", ErrUnknown, v, stateVersion)
 	}
 	s := &State{Generation: r.number(anyNumber), Epoch: r.number(anyNumber), RingEpoch: r.number(anyNumber), ClusterID: r.id(), Name: r.text()}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		m := Member{Node: r.node(), Joined: r.number(anyNumber), Applied: r.number(anyNumber)}
 		if v >= 3 {
 			m.Next = r.place()
@@ -211,11 +211,11 @@ func DecodeState(b []byte) (*State, error) {
 		s.Members = append(s.Members, m)
 	}
 	for _, list := range []*[]vnodes.HostID{&s.Voters, &s.Removed} {
-		for n := r.count(); n > 0 && r.err == nil; n-- {
+		for n := r.count(); n > 0 && r.Err == nil; n-- {
 			*list = append(*list, r.id())
 		}
 	}
-	for n := r.count(); n > 0 && r.err == nil; n-- {
+	for n := r.count(); n > 0 && r.Err == nil; n-- {
 		s.recent = append(s.recent, proposal{r.id(), r.bool()})
 	}
 	if v >= 4 {

@@ -138,7 +138,7 @@ func (c *Change) Append(dst []byte) []byte {
 
 // DecodeChange reads a change's bytes. Errors wrap ErrFormat.
 func DecodeChange(b []byte) (*Change, error) {
-	r := reader{b: b}
+	r := newReader(b)
 	version := r.version("schema change", changeVersion)
 	c := &Change{Op: Op(r.byte("operation"))}
 	if c.Op < CreateKeyspace || c.Op > SetProperties {
@@ -155,7 +155,7 @@ func DecodeChange(b []byte) (*Change, error) {
 	}
 	c.Keyspace, c.Name, c.ID = r.string("keyspace"), r.string("name"), r.id("id")
 	c.Class, c.Replication = r.string("class"), r.stringMap("replication")
-	for n := r.count("columns"); n > 0 && r.err == nil; n-- {
+	for n := r.count("columns"); n > 0 && r.Err == nil; n-- {
 		d := ColumnDef{Name: r.string("column"), Type: r.string("type"), Kind: ColumnKind(r.byte("kind"))}
 		d.Position, d.Desc = int(r.number("position", math.MaxInt32))-1, r.bool("order")
 		if d.Kind > Regular {
@@ -163,10 +163,10 @@ func DecodeChange(b []byte) (*Change, error) {
 		}
 		c.Columns = append(c.Columns, d)
 	}
-	for n := r.count("dropped columns"); n > 0 && r.err == nil; n-- {
+	for n := r.count("dropped columns"); n > 0 && r.Err == nil; n-- {
 		c.Dropped = append(c.Dropped, r.string("dropped column"))
 	}
-	for n := r.count("renamed columns"); n > 0 && r.err == nil; n-- {
+	for n := r.count("renamed columns"); n > 0 && r.Err == nil; n-- {
 		c.Renamed = append(c.Renamed, [2]string{r.string("old name"), r.string("new name")})
 	}
 	c.Options = r.stringMap("options")

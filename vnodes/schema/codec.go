@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 )
 
 // Numbers are uvarints; a string is its length and its bytes; a map its length and its entries in key order, so that
@@ -22,72 +24,19 @@ func appendMap(dst []byte, m map[string]string) []byte {
 	return dst
 }
 
-// reader takes values off the front of b. The first mistake stays in err, and everything after it reads as zero.
-type reader struct {
-	b   []byte
-	err error
-}
+// reader reads the fields of the catalog's formats. Their bytes are canonical, so overlong numbers are refused.
+type reader struct{ fields.Reader }
 
-func (r *reader) fail(what string) {
-	if r.err == nil {
-		r.err = fmt.Errorf("%w: bad %s", ErrFormat, what)
-	}
-	r.b = nil
-}
+func newReader(b []byte) reader { return reader{fields.Reader{Rest: b, Invalid: ErrFormat}} }
 
-func (r *reader) byte(what string) byte {
-	if len(r.b) == 0 {
-		r.fail(what)
-		return 0
-	}
-	v := r.b[0]
-	r.b = r.b[1:]
-	return v
-}
-
-// number reads a uvarint that may be at most max. Overlong encodings are refused: bytes are canonical.
-func (r *reader) number(what string, max uint64) uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || v > max || (n > 1 && r.b[n-1] == 0) {
-		r.fail(what)
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// count reads how many of something follow; each takes a byte at least, which bounds what hostile bytes can make us
-// allocate.
-func (r *reader) count(what string) int { return int(r.number(what, uint64(len(r.b)))) }
-
-func (r *reader) string(what string) string {
-	n := r.count(what)
-	if r.err != nil || n > len(r.b) {
-		r.fail(what)
-		return ""
-	}
-	s := string(r.b[:n])
-	r.b = r.b[n:]
-	return s
-}
-
-func (r *reader) id(what string) (id [16]byte) {
-	if len(r.b) < len(id) {
-		r.fail(what)
-		return id
-	}
-	copy(id[:], r.b)
-	r.b = r.b[len(id):]
-	return id
-}
-
-func (r *reader) bool(what string) bool {
-	v := r.byte(what)
-	if v > 1 {
-		r.fail(what)
-	}
-	return v == 1
-}
+func (r *reader) fail(what string)                      { r.Fail(what) }
+func (r *reader) byte(what string) byte                 { return r.Byte(what) }
+func (r *reader) bool(what string) bool                 { return r.Bool(what) }
+func (r *reader) id(what string) [16]byte               { return r.ID(what) }
+func (r *reader) number(what string, max uint64) uint64 { return r.Canonical(what, max) }
+func (r *reader) count(what string) int                 { return r.Count(what) }
+func (r *reader) string(what string) string             { return r.Text(what) }
+func (r *reader) end(what string) error                 { return r.End(what) }
 
 // stringMap reads a map; keys have to ascend. An empty one is nil.
 func (r *reader) stringMap(what string) map[string]string {
@@ -104,7 +53,7 @@ func (r *reader) stringMap(what string) map[string]string {
 		}
 		m[k] = r.string(what)
 		last = k
-		if r.err != nil {
+		if r.Err != nil {
 			return nil
 		}
 	}
@@ -129,16 +78,9 @@ func (r *reader) class() string {
 }
 
 func (r *reader) version(what string, newest byte) (v byte) {
-	if v = r.byte(what); r.err == nil && (v == 0 || v > newest) {
-		r.err = fmt.Errorf("%w: %s has version %d, this nodedb reads up to %d", ErrFormat, what, v, newest)
-		r.b = nil
+	if v = r.byte(what); r.Err == nil && (v == 0 || v > newest) {
+		r.Err = fmt.Errorf("%w: %s has version %d, this nodedb reads up to %d", ErrFormat, what, v, newest)
+		r.Rest = nil
 	}
 	return v
-}
-
-func (r *reader) end(what string) error {
-	if r.err == nil && len(r.b) > 0 {
-		r.fail(fmt.Sprintf("%s: %d bytes too many", what, len(r.b)))
-	}
-	return r.err
 }

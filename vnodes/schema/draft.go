@@ -65,7 +65,7 @@ type EncodedChange []byte
 
 // keyspace returns Change.Keyspace without decoding the rest. REQUIRES: the change is valid.
 func (b EncodedChange) keyspace() string {
-	r := reader{b: b}
+	r := newReader(b)
 	r.version("schema change", changeVersion)
 	r.byte("operation")
 	r.byte("flags")

@@ -171,7 +171,7 @@ func (r *reader) tableMore(t *Table) {
 }
 
 func (r *reader) functions(k *Keyspace) {
-	for n := r.count("functions"); n > 0 && r.err == nil; n-- {
+	for n := r.count("functions"); n > 0 && r.Err == nil; n-- {
 		f := new(Function)
 		r.packed("function", f)
 		k.Functions = append(k.Functions, f)

@@ -194,7 +194,7 @@ func (c *Catalog) DatabaseAt(principal string, at int64) (map[string]*Keyspace, 
 	}
 	keyspaces := map[string]*Keyspace{}
 	for _, d := range slices.SortedFunc(maps.Values(definitions), compareDefinitions) {
-		r := reader{b: []byte(d.Stored)}
+		r := newReader([]byte(d.Stored))
 		switch k := keyspaces[d.Keyspace]; {
 		case d.Stored == "":
 		case d.Table == "":

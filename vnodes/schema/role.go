@@ -325,7 +325,7 @@ func (r *Roles) size() int {
 
 func (r *reader) roles(version byte) *Roles {
 	byName := map[string]*Role{}
-	for n := r.count("roles"); n > 0 && r.err == nil; n-- {
+	for n := r.count("roles"); n > 0 && r.Err == nil; n-- {
 		one := &Role{Name: r.string("role"), Hash: r.string("password"), Granted: map[string]Permissions{}}
 		one.origin = &roleOrigin{decoded: true, hash: one.Hash}
 		flags := r.byte("flags")
@@ -333,10 +333,10 @@ func (r *reader) roles(version byte) *Roles {
 		if flags&4 != 0 {
 			one.keys = r.keys([]int64{})
 		}
-		for m := r.count("roles"); m > 0 && r.err == nil; m-- {
+		for m := r.count("roles"); m > 0 && r.Err == nil; m-- {
 			one.MemberOf = append(one.MemberOf, r.string("role"))
 		}
-		for m := r.count("resources"); m > 0 && r.err == nil; m-- {
+		for m := r.count("resources"); m > 0 && r.Err == nil; m-- {
 			one.Granted[r.string("resource")] = Permissions(r.number("permissions", uint64(IsMember-1)))
 		}
 		byName[one.Name] = one
@@ -347,7 +347,7 @@ func (r *reader) roles(version byte) *Roles {
 		}
 	}
 	var levels map[string]ServiceLevel
-	if version == serviceLevelsLayout || version > serviceLevelsLayout && len(r.b) > 0 {
+	if version == serviceLevelsLayout || version > serviceLevelsLayout && len(r.Rest) > 0 {
 		levels = r.serviceLevels(byName)
 	}
 	return newRoles(byName, levels, nil, nil)

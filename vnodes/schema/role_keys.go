@@ -79,7 +79,7 @@ func (r *Role) appendKeyList(dst []byte) []byte {
 
 // keys appends what appendKeys wrote to a list.
 func (r *reader) keys(list []int64) []int64 {
-	for n := r.count("access keys"); n > 0 && r.err == nil; n-- {
+	for n := r.count("access keys"); n > 0 && r.Err == nil; n-- {
 		list = append(list, int64(r.number("access key", math.MaxInt64)))
 	}
 	return list

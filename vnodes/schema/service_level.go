@@ -241,7 +241,7 @@ func (r *Roles) appendLevels(dst []byte) []byte {
 // serviceLevels reads the service levels, and attaches them to the roles.
 func (r *reader) serviceLevels(roles map[string]*Role) map[string]ServiceLevel {
 	levels := map[string]ServiceLevel{}
-	for n := r.count("service levels"); n > 0 && r.err == nil; n-- {
+	for n := r.count("service levels"); n > 0 && r.Err == nil; n-- {
 		l := ServiceLevel{Name: r.string("service level"), Shares: int(r.number("shares", MaxShares))}
 		l.Timeout = time.Duration(r.number("timeout", uint64(MaxTimeout.Milliseconds()))) * time.Millisecond
 		l.Workload = Workload(r.number("workload type", uint64(WorkloadBatch)))

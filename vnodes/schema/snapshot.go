@@ -229,14 +229,14 @@ func (t *Table) append(dst []byte, version byte) []byte {
 
 // DecodeCatalog reads a catalog's bytes. Errors wrap ErrFormat.
 func DecodeCatalog(b []byte) (*Catalog, error) {
-	r := reader{b: b}
+	r := newReader(b)
 	version := r.version("catalog", catalogVersion)
 	c := &Catalog{
 		Epoch:     r.number("epoch", math.MaxUint64),
 		Highest:   row.StorageID(r.number("highest storage id", math.MaxUint32)),
 		Keyspaces: map[string]*Keyspace{},
 	}
-	for n := r.count("keyspaces"); n > 0 && r.err == nil; n-- {
+	for n := r.count("keyspaces"); n > 0 && r.Err == nil; n-- {
 		k := r.keyspace(version)
 		if _, twice := c.Keyspaces[k.Name]; twice {
 			r.fail("keyspace " + k.Name + ", twice")
@@ -262,7 +262,7 @@ func (r *reader) keyspace(version byte) *Keyspace {
 		DurableWrites: r.bool("durable writes"), Epoch: r.number("epoch", math.MaxUint64),
 		Types: map[string]*types.Type{},
 	}
-	if r.err == nil {
+	if r.Err == nil {
 		var err error
 		if k.Replication, err = replication(k.Name, k.Class, k.Options); err != nil {
 			r.fail("replication: " + err.Error())
@@ -270,13 +270,13 @@ func (r *reader) keyspace(version byte) *Keyspace {
 	}
 	if version >= 3 && r.bool("former") {
 		k.Former = &Strategy{r.string("former class"), r.stringMap("former replication")}
-		if _, err := replication(k.Name, k.Former.Class, k.Former.Options); err != nil && r.err == nil {
+		if _, err := replication(k.Name, k.Former.Class, k.Former.Options); err != nil && r.Err == nil {
 			r.fail("former replication: " + err.Error())
 		}
 		k.place()
 	}
 	r.types(k)
-	for n := r.count("tables"); n > 0 && r.err == nil; n-- {
+	for n := r.count("tables"); n > 0 && r.Err == nil; n-- {
 		r.putTable(k, version)
 	}
 	if version >= 5 {
@@ -312,7 +312,7 @@ func (r *reader) putTable(k *Keyspace, version byte) {
 	if version >= 9 {
 		r.declared(t)
 	}
-	if r.err == nil {
+	if r.Err == nil {
 		t.SQL, t.place = k.SQL, k.Place
 		k.put(t)
 	}
@@ -326,9 +326,9 @@ type rawType struct {
 
 func (r *reader) types(k *Keyspace) {
 	raw := map[string]*rawType{}
-	for n := r.count("types"); n > 0 && r.err == nil; n-- {
+	for n := r.count("types"); n > 0 && r.Err == nil; n-- {
 		name, t := r.string("type"), &rawType{}
-		for m := r.count("fields"); m > 0 && r.err == nil; m-- {
+		for m := r.count("fields"); m > 0 && r.Err == nil; m-- {
 			t.fields = append(t.fields, r.string("field"))
 			t.types = append(t.types, r.string("field type"))
 		}
@@ -373,10 +373,10 @@ func (r *reader) table(k *Keyspace) *Table {
 			GCGraceSeconds: int32(r.number("gc grace", math.MaxInt32)), Memory: r.bool("memory"), Extra: r.stringMap("options"),
 		},
 	}
-	for n := r.count("columns"); n > 0 && r.err == nil; n-- {
+	for n := r.count("columns"); n > 0 && r.Err == nil; n-- {
 		r.column(k, t)
 	}
-	if r.err == nil && len(t.PartitionKey) == 0 {
+	if r.Err == nil && len(t.PartitionKey) == 0 {
 		r.fail("table " + t.Name + ": no partition key")
 	}
 	if t.Index(); t.Series != nil && (t.Series.check() != nil || len(t.Clustering) == 0) {
@@ -386,7 +386,7 @@ func (r *reader) table(k *Keyspace) *Table {
 }
 
 func (r *reader) indexes(t *Table) {
-	for n := r.count("indexes"); n > 0 && r.err == nil; n-- {
+	for n := r.count("indexes"); n > 0 && r.Err == nil; n-- {
 		x := &Index{
 			Name: r.string("index"), Storage: row.StorageID(r.number("storage id", math.MaxUint32)), Column: r.string("column"),
 			Target: r.target(), Using: r.class(), Options: r.stringMap("options"),
@@ -404,7 +404,7 @@ func (r *reader) column(k *Keyspace, t *Table) {
 		Position: int(r.number("position", math.MaxUint16)) - 1, Desc: r.bool("order"),
 	}
 	text := r.string("type")
-	if r.err != nil {
+	if r.Err != nil {
 		return
 	}
 	var err error

@@ -52,15 +52,15 @@ func (t *Table) Respell(values [][]byte, v row.View) {
 		t.respellFromCells(values, v)
 	}
 	for rest := v.Spelling(); len(rest) > 0; {
-		r := reader{b: rest}
+		r := newReader(rest)
 		position, size := r.number("position", uint64(len(base.Clustering))), r.count("length")
-		if r.err != nil || int(position) == len(base.Clustering) || size > len(r.b) {
+		if r.Err != nil || int(position) == len(base.Clustering) || size > len(r.Rest) {
 			return // the key alone is still right
 		}
 		if c := t.byName[base.Clustering[position].Name]; c.Kind == Clustering {
-			values[c.Position] = r.b[:size:size]
+			values[c.Position] = r.Rest[:size:size]
 		}
-		rest = r.b[size:]
+		rest = r.Rest[size:]
 	}
 }
 
