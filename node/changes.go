@@ -41,19 +41,15 @@ func (c *cluster) reportLog(ctx context.Context, t *schema.Table, progress schem
 	return c.log.WaitFor(ctx, rpc.Peer{}, st.Epoch)
 }
 
-// withLogChange adds the time to a change that concerns a change log. In a keyspace with too few nodes for QUORUM,
-// Cassandra's form cdc = true stays without effect, so that a schema of Cassandra loads and its tables accept writes.
+// withLogChange adds the time to a change that concerns a change log.
 func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.Change {
 	t, exists := c.Catalog().Table(ch.Keyspace, ch.Name)
 	logged := exists && t.Log != nil
-	sets, newForm := ch.LogOptions()
+	sets, _ := ch.LogOptions()
 	switch ch.Op {
 	case schema.TruncateTable:
 		sets = logged
 	case schema.CreateTable, schema.AlterTable:
-		if sets && !newForm && !logged && !c.canReachQuorum(ch.Keyspace) {
-			sets = false
-		}
 		sets = sets || logged && ch.RenamesTable()
 	default:
 		sets = false
@@ -138,12 +134,6 @@ func (c *cluster) canReachQuorum(keyspace string) bool {
 	return err == nil && quorum.Enough(set.All())
 }
 
-// setsCDC reports whether a change says cdc = true.
-func setsCDC(ch *schema.Change) bool {
-	on, _ := schema.ParseBool(schema.OptionCDC, ch.Options[schema.OptionCDC]) // anything else is not true
-	return on
-}
-
 // logPoll is the pause between two looks at a change log that is starting.
 const logPoll = 20 * time.Millisecond
 
@@ -151,23 +141,13 @@ const logPoll = 20 * time.Millisecond
 // warning if that is not complete.
 func (c *cluster) awaitChangeLog(ctx context.Context, ch *schema.Change, after *schema.Catalog) string {
 	t, ok := after.Table(ch.Keyspace, ch.Name)
-	if sets, _ := ch.LogOptions(); !sets || !ok || ch.Op != schema.CreateTable && ch.Op != schema.AlterTable {
+	if sets, _ := ch.LogOptions(); !sets || !ok || t.Log == nil || ch.Op != schema.CreateTable && ch.Op != schema.AlterTable {
 		return ""
 	}
 	name := t.QuotedName()
-	switch refused := t.Supports(schema.TraitChangeLog); {
-	case t.Log == nil && !setsCDC(ch):
-		return ""
-	case t.Log == nil && refused != nil:
-		return fmt.Sprintf("%v, so the option cdc has no effect.", refused)
-	case !c.canReachQuorum(t.Keyspace) && t.Log == nil:
-		return fmt.Sprintf("The option cdc has no effect, because the keyspace has too few nodes for QUORUM. "+
-			"Add nodes or lower its replication factor, and then run ALTER TABLE %s WITH cdc = true.", name)
-	case !c.canReachQuorum(t.Keyspace):
+	if !c.canReachQuorum(t.Keyspace) {
 		return fmt.Sprintf("The change log of %s waits, because the keyspace has too few nodes for QUORUM. "+
 			"Add nodes or lower its replication factor; writes fail once 1 GiB of them are waiting.", name)
-	case t.Log == nil: // IF NOT EXISTS has found the table
-		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, migrationWait)
 	defer cancel()

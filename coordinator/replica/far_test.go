@@ -46,7 +46,7 @@ func (c *testCluster) spanTwoDatacenters() *wideLink {
 	link, v := &wideLink{Transport: c.nodes[0]}, c.farRing(3)
 	for i, m := range c.nodes {
 		o := forward.Options{
-			Self: m.id, Datacenter: "dc2", Transport: m, Version: func() byte { return rpc.Version },
+			Self: m.id, Datacenter: "dc2", Transport: m,
 			Peer: func(id vnodes.HostID) (rpc.Peer, bool) { return rpc.Peer{ID: id}, true },
 		}
 		if i == 0 {

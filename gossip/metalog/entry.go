@@ -159,13 +159,13 @@ func (e *Entry) Version() byte {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
 	case e.Kind > EntryCaughtUp: // all that version 18 lacks
-		return feature.ClusterSecret.Since()
+		return 19
 	case len(e.Change) > 0 && e.Change[0] > 13:
 		return 18
 	case e.Kind > EntryDatacenter, len(e.Absences) > 0, len(e.Change) > 0 && e.Change[0] > 12: // all that version 16 lacks
 		return 17
 	case e.Kind == EntryDatacenter:
-		return feature.Failover.Since()
+		return 16
 	case len(e.Change) > 0 && e.Change[0] > 11:
 		return 16
 	case len(e.Change) > 0 && e.Change[0] > 10:

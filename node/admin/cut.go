@@ -60,7 +60,7 @@ func (a *API) cutSnapshot(r *http.Request) (api.Cut, error) {
 func (a *API) beginCut(ctx context.Context, name string, names []string) (api.Cut, error) {
 	catalog := a.awaitMigrations(ctx, names)
 	tables := tablesToCut(catalog, names)
-	if len(tables) == 0 || a.Log.State().Version < rpc.VerbSnapshot.Since() {
+	if len(tables) == 0 {
 		return api.Cut{}, nil
 	}
 	life, cancel := context.WithTimeout(a.Jobs.Context(), cutPatience)

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/admin/api"
-	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -15,7 +14,6 @@ func TestAMergeWithoutANodeSaysThatItsCountIsPartial(t *testing.T) {
 	if err := json.Unmarshal([]byte(`{"nodes": [{"state": "up"}, {"state": "up"}, {"state": "down"}]}`), &ring); err != nil {
 		t.Fatal(err)
 	}
-	ring.ClusterVersion = int(feature.MajorityRestore.Since())
 	for _, merges := range []bool{false, true} {
 		table := &schema.Table{}
 		r := restoring{restorePlan: &restorePlan{targets: map[*schema.Table]*target{table: {incomplete: !merges}}}}

@@ -247,7 +247,7 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 		t.Log, t.LogDeleted = nil, t.LogDeleted || t.Log != nil
 		return nil
 	case keep == 0 && t.Supports(TraitChangeLog) != nil && t.Options.Option(OptionCDC) == "true":
-		return nil // earlier releases accepted this; the statement gets a warning
+		return nil // only in the changes that earlier releases have stored
 	}
 	next := ChangeLog{Streams: defaultStreams, TTL: defaultLogTTL}
 	if t.Log != nil {

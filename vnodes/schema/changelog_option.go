@@ -32,7 +32,7 @@ type cdcOption struct {
 	wholeRows string
 }
 
-// keyWholeRows is the sub-option of cdc for events with whole rows. It requires protocol version 16.
+// keyWholeRows is the sub-option of cdc for events with whole rows.
 const keyWholeRows = "whole_rows"
 
 func isMapText(value string) bool { return strings.HasPrefix(value, "{") }

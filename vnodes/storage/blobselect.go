@@ -79,7 +79,7 @@ func (s *blobSelection) init(core *engineCore, eagerBytes int, changed chan stru
 }
 
 // AllowRowBlobs lets ordinary tables have blob files. The first such table raises the store's format, so call it only
-// once the cluster has feature.RowBlobs.
+// once no release without blob files can come back.
 func (e *Engine) AllowRowBlobs() {
 	s := &e.blobs.selection
 	if s.allowed.Load() || e.enter() != nil {

@@ -85,9 +85,6 @@ var unfollowed = map[string][]string{
 		"skipped the option %s: set it after the import", "For the source's, run ALTER TABLE",
 		"the source has dropped the table", "the source has dropped the column",
 	},
-	"it repeats the statement that the user has just run": {
-		"Add nodes or lower its replication factor, and then run", "has no effect until all nodes are upgraded",
-	},
 	"it requires a backup of an earlier release": {"To begin a change log, run ALTER TABLE"},
 	"it requires an interrupted statement":       {"is read-only while ADD PRIMARY KEY copies its rows"},
 	"it is about one kind of table":              {"has transactional_mode = 'off', which rules out"},

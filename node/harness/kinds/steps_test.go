@@ -292,9 +292,7 @@ func makeTransactional(r *round, tb *table) error {
 	})
 }
 
-// logStatement has the form of the option that is never ignored. cdc = true only warns where a log is impossible,
-// because earlier releases accepted it.
-const logStatement = "ALTER TABLE {table} WITH cdc = {'enabled': true}"
+const logStatement = "ALTER TABLE {table} WITH cdc = true"
 
 // logFamily gives a change log to a table and to its companion.
 func logFamily(r *round, tb *table) error { return tb.logFamily(r.admin, r.source.catalog(r.t)) }

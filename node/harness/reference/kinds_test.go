@@ -10,8 +10,7 @@ var kindsIntro = quoted(`# Kinds of table
 
 A table's kind is the set of its traits. A table with several traits supports what all of them support, and a table with
 none supports everything. A statement or command that a table doesn't support is refused before it changes anything.
-There are two exceptions. ´cdc = true´ on a series or counter table succeeds with a warning, and has no effect. Snapshots and
-backups have a memory table's definition without its rows, and a restore says so.
+The exception is that snapshots and backups have a memory table's definition without its rows, and a restore says so.
 
 | Trait | How a table gets it |
 |---|---|

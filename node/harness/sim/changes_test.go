@@ -269,7 +269,8 @@ func TestFeedBadInput(t *testing.T) {
 			ALTER TABLE check.t WITH cdc = {'enabled': true, 'ttl': 60, 'streams': 2}
 			ALTER TABLE check.t WITH cdc = {'enabled': true, 'streams': 3} !! cannot change from 2
 			CREATE TABLE check.n (p int PRIMARY KEY, n counter) WITH cdc = {'enabled': true} !! not supported on counter tables
-			CREATE TABLE check.n (p int PRIMARY KEY, n counter) WITH cdc = true
+			CREATE TABLE check.n (p int PRIMARY KEY, n counter) WITH cdc = true !! not supported on counter tables
+			CREATE TABLE check.n (p int PRIMARY KEY, n counter) WITH cdc = false
 			CREATE TABLE check.other (p int PRIMARY KEY) WITH cdc = true
 			ALTER TABLE check.other ADD n counter !! not supported on counter tables
 			SELECT cdc FROM system_schema.tables WHERE keyspace_name = 'check' AND table_name = 't' => True`)

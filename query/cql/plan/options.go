@@ -46,6 +46,10 @@ func (c *compiler) tableOptions(ch *Change, list []cql.Property) error {
 		if ch.Options == nil {
 			ch.Options = map[string]string{}
 		}
+		// The catalog ignores cdc = true on a table that can't have a log, as stored changes require. It refuses the map.
+		if on, _ := schema.ParseBool(p.Name, value); on && p.Name == schema.OptionCDC {
+			value = `{"enabled":"true"}`
+		}
 		ch.Options[p.Name] = value
 	}
 	return nil

@@ -120,7 +120,6 @@ var (
 	CopyLines       = newLocal("copy-lines")       // COPY finds lines and fields without quotes or escapes by searching
 	ISOTimestamps   = newLocal("iso-timestamps")   // a timestamp in ISO form is read without tokens
 	ValueRuns       = newLocal("value-runs")       // the values of a CQL batch or result row are read in one loop
-	UsualHeaders    = newLocal("usual-headers")    // the headers of the AWS SDKs are parsed without net/http
 	UsualGetItem    = newLocal("usual-get-item")   // a GetItem is decoded without reflection
 	PlainStrings    = newLocal("plain-strings")    // an item's JSON strings without escapes are copied
 	PlainLines      = newLocal("plain-lines")      // the end of a CSV row without quotes is found by searching
