@@ -12,7 +12,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
