@@ -10,7 +10,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/readrepair"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -101,7 +100,7 @@ func ContentsOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (Co
 
 // MergeWrites puts the mutations of one partition together.
 func MergeWrites(writes []coordinator.Write) ([]coordinator.Write, error) {
-	if len(writes) < 2 || tokensAscend(writes) && fault.AscendingWrites.Take() {
+	if len(writes) < 2 {
 		return writes, nil
 	}
 	first := make(map[PartitionID]int, len(writes))
@@ -168,14 +167,4 @@ func InParallel(n, most int, job func(i int) error) (int, error) {
 		return int(done.Load()), *failed
 	}
 	return n, nil
-}
-
-// tokensAscend is true only for writes that are all to different partitions, as those of a bulk write usually are.
-func tokensAscend(writes []coordinator.Write) bool {
-	for i := 1; i < len(writes); i++ {
-		if writes[i].Mutation.Token <= writes[i-1].Mutation.Token {
-			return false
-		}
-	}
-	return true
 }

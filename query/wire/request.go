@@ -1,11 +1,8 @@
 package wire
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
-
-	"github.com/nodedb/nodedb/vnodes/base/fault"
 )
 
 // Request is a message that a client sends.
@@ -288,24 +285,6 @@ func (m *Batch) Decode(body []byte, v Version) error {
 	return wrapDecode(OpBatch, d.Err())
 }
 
-// plainValues reads values until one is null, unset or cut short, and returns their number. A batch has thousands, and
-// Decoder.value would store its position twice for each.
-func (d *Decoder) plainValues(into [][]byte) (n int) {
-	if !fault.ValueRuns.Take() {
-		return 0
-	}
-	b := d.b
-	for ; n < len(into) && len(b) >= 4 && d.err == nil; n++ {
-		size := int(int32(binary.BigEndian.Uint32(b)))
-		if size < 0 || size > len(b)-4 {
-			break
-		}
-		into[n], b = b[4:4+size:4+size], b[4+size:]
-	}
-	d.b = b
-	return n
-}
-
 // decodeBatchStatement puts the values into room, if they fit.
 func decodeBatchStatement(d *Decoder, v Version, room [][]byte) (s BatchStatement) {
 	switch kind := d.Byte(); kind {
@@ -320,7 +299,7 @@ func decodeBatchStatement(d *Decoder, v Version, room [][]byte) (s BatchStatemen
 	if n > 0 {
 		s.Values = slices.Grow(room[:0], n)[:n]
 	}
-	for i := d.plainValues(s.Values); i < n; i += 1 + d.plainValues(s.Values[i+1:]) {
+	for i := range n {
 		value, unset := d.value(v)
 		if unset {
 			s.Unset = markUnset(s.Unset, i, n)

@@ -173,7 +173,7 @@ func (r *Result) Next() bool {
 	}
 	r.left--
 	r.row = slices.Grow(r.row[:0], len(r.Columns))[:len(r.Columns)]
-	for i := r.rows.plainValues(r.row); i < len(r.row); i += 1 + r.rows.plainValues(r.row[i+1:]) {
+	for i := range r.row {
 		r.row[i] = r.rows.Bytes()
 	}
 	return r.rows.err == nil

@@ -23,7 +23,7 @@ const (
 )
 
 // Shortcuts lists all shortcuts. TestShortcutsChangeNoAnswer (query/cql/conformance) fails unless it takes each of them
-// that is not local.
+// that is not local. BenchmarkShortcuts (node/integration) measures what each gains.
 var Shortcuts []*Shortcut
 
 // The shortcuts of reads, in CQL and below SQL.
@@ -119,7 +119,6 @@ var (
 	PlainParameters = newLocal("plain-parameters") // a PostgreSQL value that has its column's type is not cast
 	CopyLines       = newLocal("copy-lines")       // COPY finds lines and fields without quotes or escapes by searching
 	ISOTimestamps   = newLocal("iso-timestamps")   // a timestamp in ISO form is read without tokens
-	ValueRuns       = newLocal("value-runs")       // the values of a CQL batch or result row are read in one loop
 	UsualHeaders    = newLocal("usual-headers")    // the headers of the AWS SDKs are parsed without net/http
 	UsualGetItem    = newLocal("usual-get-item")   // a GetItem is decoded without reflection
 	PlainStrings    = newLocal("plain-strings")    // an item's JSON strings without escapes are copied
@@ -128,7 +127,6 @@ var (
 	PlainNumbers    = newLocal("plain-numbers")    // digits with at most a sign and a point are not searched for separators
 	WholeRows       = newLocal("whole-rows")       // an import writes a row with one timestamp without grouping its cells
 	KeptColumns     = newLocal("kept-columns")     // a restore does not rebuild a row whose columns keep their ids
-	AscendingWrites = newLocal("ascending-writes") // writes in token order are not searched for repeated partitions
 	SoleTimestamp   = newLocal("sole-timestamp")   // a row with one timestamp gets another without being rebuilt
 	WholeFragments  = newLocal("whole-fragments")  // a fragment that replaces or updates a row is merged without decoding
 	PlainCells      = newLocal("plain-cells")      // cells that have only a value are validated without decoding
