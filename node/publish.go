@@ -45,7 +45,7 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 			n.fatal(fmt.Errorf("use the cluster secret of epoch %d: %w", st.Secret.Epoch, err))
 		}
 	}
-	if st.Version >= metalog.PreviousVersion && last.Version < metalog.PreviousVersion { // no earlier release can come back
+	if st.Upgraded() && !last.Upgraded() {
 		n.engine.AllowSeriesFormat4()
 		n.engine.AllowRowBlobs()
 		if err := n.engine.Integrity.CopyEntries(copiedEntries...); err != nil {
@@ -160,7 +160,7 @@ func (n *instance) followHorizons(last, st *metalog.State) {
 		if _, purged := st.Horizons.Tables[t.Storage]; purged {
 			n.engine.Hide(t.Storage, purge.Of(st, t))
 		}
-		if st.Version >= metalog.PreviousVersion && st.Catalog.MayFreeExpired(t) {
+		if st.Upgraded() && st.Catalog.MayFreeExpired(t) {
 			// Replicas must hide the same values. After clocks were set back they agree on Time, but not on Seconds,
 			// which stays ahead until a node restarts.
 			n.engine.HideExpired(t.Storage, func() int64 { return purge.HiddenUpTo(t, n.clock.Time()/1_000_000) })

@@ -78,7 +78,7 @@ func canRecheckOffline(st *metalog.State) bool {
 			return false
 		}
 	}
-	return len(st.Members) == 1 && st.Version >= metalog.PreviousVersion
+	return len(st.Members) == 1 && st.Upgraded()
 }
 
 // startOffline starts the request path and the jobs that a recheck waits for. The node's settings are unknown, so it

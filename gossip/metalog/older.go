@@ -29,6 +29,9 @@ const (
 // ErrTooOld says that this release can't work beside the nodes of a cluster, nor hold its upgrade.
 var ErrTooOld = errors.New("the cluster is too old for a rolling upgrade")
 
+// Upgraded reports whether no release before the previous one can return to the cluster.
+func (s *State) Upgraded() bool { return s.Version >= PreviousVersion }
+
 func (g *VersionGate) supports(st *State) bool { return st != nil && st.Version >= g.o.Version-1 }
 
 // TooOld reports whether this node is a member of a cluster that needs RaiseVersion. It takes no lock.
@@ -53,9 +56,9 @@ func (l *Log) awaitSupported() bool {
 // waits for as long as no majority of the voters answers. progress gets a line now and then, and may be nil.
 // REQUIRES: Addresses.Run has not begun.
 func (l *Log) RaiseVersion(ctx context.Context, progress func(string)) error {
-	began, reported := time.Now(), time.Now()
+	r, reported := raiser{l, time.Now()}, time.Now()
 	for l.Gate.TooOld() {
-		err := l.tryRaise(ctx, time.Since(began) < silentPatience)
+		err := r.try(ctx)
 		if errors.Is(err, ErrTooOld) {
 			return err
 		}
@@ -74,8 +77,15 @@ func (l *Log) RaiseVersion(ctx context.Context, progress func(string)) error {
 	return l.WaitFor(ctx, rpc.Peer{}, l.State().Epoch)
 }
 
-// tryRaise makes one attempt. An error other than ErrTooOld says what it waits for.
-func (l *Log) tryRaise(ctx context.Context, awaitAll bool) error {
+// raiser is one call of RaiseVersion.
+type raiser struct {
+	log   *Log
+	began time.Time
+}
+
+// try makes one attempt. An error other than ErrTooOld says what it waits for.
+func (r raiser) try(ctx context.Context) error {
+	l := r.log
 	// Any node may have another address since it stopped.
 	l.Addresses.publishOwn()
 	l.Addresses.greetMembers(ctx, func(id vnodes.HostID) bool { return l.Gate.versions.get(id) != 0 })
@@ -94,7 +104,7 @@ func (l *Log) tryRaise(ctx context.Context, awaitAll bool) error {
 	case l.o.HoldUpgrade:
 		return fmt.Errorf("%w, so its upgrade cannot be held or undone. Take a backup with the former release, and then "+
 			"start without hold_upgrade (NODEDB_HOLD_UPGRADE)", ErrTooOld)
-	case len(silent) > 0 && awaitAll:
+	case len(silent) > 0 && time.Since(r.began) < silentPatience:
 		return fmt.Errorf("waiting up to %s for %s", silentPatience, firstAddresses(silent))
 	}
 	_, _, err := l.Propose(ctx, &Entry{Kind: EntryUpgrade, Upgrade: l.o.Version})

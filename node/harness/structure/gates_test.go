@@ -12,13 +12,14 @@ import (
 var (
 	// versionOperand matches the names under which the cluster version is passed around.
 	versionOperand = regexp.MustCompile(`(\.[vV]ersion|[cC]lusterVersion|[pP]rotocolVersion)(\(\))?\)?$`)
-	// otherVersion matches the version of an RPC verb, which has its own table, and those of the CQL protocol.
-	otherVersion = regexp.MustCompile(`^(rpc\.Verb\w+\.Since\(\)|wire\.\w+)$`)
+	// otherVersion matches the versions of the CQL protocol.
+	otherVersion = regexp.MustCompile(`^wire\.\w+$`)
 )
 
 var mayCompareVersions = []string{
 	// These implement the cluster version.
-	"gossip/metalog/apply.go", "gossip/metalog/version.go", "gossip/metalog/hold.go", "gossip/rpc/gate.go",
+	"gossip/metalog/apply.go", "gossip/metalog/version.go", "gossip/metalog/hold.go", "gossip/metalog/older.go",
+	"gossip/rpc/gate.go",
 	// These compare the version of a codec.
 	"gossip/metalog/entry.go", "gossip/metalog/state.go", "node/backup/digest.go", "query/wire",
 	"vnodes/disk/tablespace/attach.go", "vnodes/schema/change.go", "vnodes/schema/missing.go",
