@@ -11,6 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -237,10 +238,8 @@ func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.N
 		if all.Ended {
 			return all, nil
 		}
-		select {
-		case <-ctx.Done():
-			return all, ctx.Err()
-		case <-time.After(nextAsk(time.Since(began), follow)):
+		if err := clock.Sleep(ctx, nextAsk(time.Since(began), follow)); err != nil {
+			return all, err
 		}
 	}
 }

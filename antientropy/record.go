@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -84,18 +86,14 @@ func (r *Record) Append(dst []byte) []byte {
 
 // DecodeRecord reads a record.
 func DecodeRecord(b []byte) (r Record, err error) {
+	in := fields.Reader{Rest: b, Invalid: errRecord}
 	if len(b) > 0 && b[0] == keysVersion {
-		b = b[1:]
-		for _, key := range []*string{&r.Range.After, &r.Range.Through} {
-			size, n := binary.Uvarint(b)
-			if n <= 0 || size > uint64(len(b)-n) {
-				return r, fmt.Errorf("%w: truncated", errRecord)
-			}
-			*key, b = string(b[n:n+int(size)]), b[n+int(size):]
-		}
+		in.Byte("version")
+		r.Range.After = in.Text("first key")
+		r.Range.Through = in.Text("last key")
 	}
-	if len(b) < recordFixed {
-		return r, fmt.Errorf("%w: %d bytes", errRecord, len(b))
+	if b = in.Take("length", recordFixed); in.Err != nil {
+		return r, in.Err
 	}
 	if b[0] != recordVersion {
 		return r, fmt.Errorf("%w: version %d, expected %d", errRecord, b[0], recordVersion)
@@ -105,20 +103,11 @@ func DecodeRecord(b []byte) (r Record, err error) {
 	r.Range.Start, r.Range.End = vnodes.Token(le.Uint64(b[5:])), vnodes.Token(le.Uint64(b[13:]))
 	r.Owners = le.Uint64(b[21:])
 	r.Agreed, r.Compared = atMillis(int64(le.Uint64(b[29:]))), atMillis(int64(le.Uint64(b[37:])))
-	b = b[recordFixed:]
-	var length uint64
-	for _, v := range []*uint64{&r.Rows, &r.Partitions, &r.Sent, &r.Received, &r.TotalRows, &r.TotalSent, &r.TotalReceived, &length} {
-		n := 0
-		if *v, n = binary.Uvarint(b); n <= 0 {
-			return r, fmt.Errorf("%w: truncated", errRecord)
-		}
-		b = b[n:]
+	for _, v := range []*uint64{&r.Rows, &r.Partitions, &r.Sent, &r.Received, &r.TotalRows, &r.TotalSent, &r.TotalReceived} {
+		*v = in.Uvarint("count", math.MaxUint64)
 	}
-	if length > maxProblem || length != uint64(len(b)) {
-		return r, fmt.Errorf("%w: a text of %d bytes in %d", errRecord, length, len(b))
-	}
-	r.Problem = string(b)
-	return r, nil
+	r.Problem = string(in.Take("problem", int(in.Uvarint("length of the problem", maxProblem))))
+	return r, in.End("record")
 }
 
 // ownersOf is a fingerprint of a range's owners, in ring order.

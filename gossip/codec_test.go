@@ -18,8 +18,8 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the goldens anew")
 
 func sampleNews() []byte {
-	b := appendEntry([]byte{newsVersion}, &news{id: hostID(1), seq: 2, epoch: 3, load: 4})
-	return appendEntry(b, &news{id: hostID(5), seq: 1 << 40, epoch: 6, load: 7, extra: []byte("more")})
+	b := appendEntry([]byte{newsVersion}, &news{id: hostID(1), seq: 2, epoch: 3})
+	return appendEntry(b, &news{id: hostID(5), seq: 1 << 40, epoch: 6, extra: []byte("more")})
 }
 
 func samplePeers() []byte {
@@ -52,14 +52,14 @@ func TestNewsRoundTrip(t *testing.T) {
 		b := []byte{newsVersion}
 		for range rapid.IntRange(0, 5).Draw(t, "entries") {
 			n := news{id: vnodes.HostID(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id")), seq: rapid.Uint64().Draw(t, "seq"),
-				epoch: rapid.Uint64().Draw(t, "epoch"), load: rapid.Uint64().Draw(t, "load"), extra: rapid.SliceOfN(rapid.Byte(), 0, maxExtra).Draw(t, "extra")}
+				epoch: rapid.Uint64().Draw(t, "epoch"), extra: rapid.SliceOfN(rapid.Byte(), 0, maxExtra).Draw(t, "extra")}
 			in = append(in, n)
 			b = appendEntry(b, &n)
 		}
 		i := 0
 		err := decodeNews(b, func(n news) {
 			w := in[i]
-			if n.id != w.id || n.seq != w.seq || n.epoch != w.epoch || n.load != w.load || !bytes.Equal(n.extra, w.extra) {
+			if n.id != w.id || n.seq != w.seq || n.epoch != w.epoch || !bytes.Equal(n.extra, w.extra) {
 				t.Fatalf("entry %d: %+v, want %+v", i, n, w)
 			}
 			i++

@@ -38,7 +38,6 @@ type Options struct {
 	// Bind is the IP:PORT to listen on, where that differs from Address and Port.
 	Bind      netip.AddrPort
 	ClusterID [16]byte // memberlist's label: others are not heard
-	Seeds     []string // IPs: last known peers and the metadata log's members
 	Store     Store
 	Logger    *slog.Logger
 	// OnChange tells that a node came up or went down (not called for oneself), from one goroutine, in order. A node
@@ -192,20 +191,11 @@ func (m *Members) Alive(id vnodes.HostID) bool {
 }
 
 // SetEpoch spreads the newest epoch we applied.
-func (m *Members) SetEpoch(epoch uint64) { m.news.update(func(n *news) { n.epoch = epoch }, true) }
-
-// SetLoad tells others how many bytes we store. It travels with the next epoch or exchange of states, not at once.
-func (m *Members) SetLoad(bytes uint64) { m.news.update(func(n *news) { n.load = bytes }, false) }
-
-// Load gives what a node last told of its bytes; false: nothing yet.
-func (m *Members) Load(id vnodes.HostID) (bytes uint64, ok bool) {
-	n, ok := m.news.of(id)
-	return n.load, ok
-}
+func (m *Members) SetEpoch(epoch uint64) { m.news.update(func(n *news) { n.epoch = epoch }) }
 
 // SetStalled tells the other nodes at once whether this node's disk hangs or is very slow.
 func (m *Members) SetStalled(stalled bool) {
-	m.news.update(func(n *news) { n.setFlag(flagStalled, stalled) }, true)
+	m.news.update(func(n *news) { n.setFlag(flagStalled, stalled) })
 }
 
 // Stalled returns the other nodes that last reported a stalled disk, in no order. They may be down by now.
@@ -222,12 +212,12 @@ func (m *Members) SetContact(c Contact) {
 	m.news.update(func(n *news) {
 		n.setFlag(flagMinority, c.Minority)
 		n.setFlag(flagCutOff, c.CutOff)
-	}, true)
+	})
 }
 
 // Contact returns the judgement that a node last reported. The node may be down by now.
 func (m *Members) Contact(id vnodes.HostID) Contact {
-	n, _ := m.news.of(id)
+	n := m.news.of(id)
 	return Contact{Minority: n.flags()&flagMinority != 0, CutOff: n.flags()&flagCutOff != 0}
 }
 
@@ -245,7 +235,7 @@ func (m *Members) Leave() error {
 		return nil
 	default:
 	}
-	m.news.update(func(n *news) { n.extra = []byte{flagLeaving} }, true)
+	m.news.update(func(n *news) { n.extra = []byte{flagLeaving} })
 	if err := m.list.Leave(leaveTimeout); err != nil {
 		m.opts.Logger.Debug("gossip: cannot announce the shutdown to other nodes", "error", err)
 	}

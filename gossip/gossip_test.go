@@ -107,19 +107,13 @@ func (b *bench) heard(by, of int) uint64 {
 	return b.epochs[[2]int{by, of}]
 }
 
-func TestEpochAndLoadSpread(t *testing.T) {
+func TestEpochSpreads(t *testing.T) {
 	inBubble(t, 5, func(b *bench) {
-		b.nodes[3].SetLoad(12345)
 		b.nodes[3].SetEpoch(9)
 		took := b.await(2*time.Second, "epoch 9 to spread", func() bool {
 			return b.heard(1, 3) == 9 && b.heard(2, 3) == 9 && b.heard(4, 3) == 9 && b.heard(5, 3) == 9
 		})
 		t.Logf("an epoch reached all after %v", took)
-		for _, i := range []int{1, 3, 5} {
-			if load, ok := b.nodes[i].Load(hostID(3)); !ok || load != 12345 {
-				t.Errorf("node %d knows load %d, %v", i, load, ok)
-			}
-		}
 		// A restart with a wall clock that went back still gets through.
 		b.kill(3)
 		b.await(5*time.Second, "the death", func() bool { return b.agree(5) })
@@ -226,7 +220,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 		b.n = 3 // removed from the log
 		b.Unlock()
 		b.await(10*time.Second, "it to be forgotten", func() bool { return !b.nodes[1].view.known(hostID(4)) })
-		if _, ok := b.nodes[1].Load(hostID(4)); ok {
+		if b.nodes[1].news.of(hostID(4)).seq != 0 {
 			t.Error("its news is still kept")
 		}
 		b.await(10*time.Second, "the stored list to drop it", func() bool {
@@ -279,7 +273,8 @@ func TestSockets(t *testing.T) {
 	one := start(1, 0, Options{OnChange: func(id vnodes.HostID, _ string, up bool) { seen <- change{id, up} }})
 	knows := make(chan change, 10)
 	two := start(2, one.Port(), Options{
-		Seeds: []string{"127.62.1.1"}, OnChange: func(id vnodes.HostID, _ string, up bool) { knows <- change{id, up} },
+		Members:  func() map[vnodes.HostID]string { return map[vnodes.HostID]string{hostID(1): "127.62.1.1"} },
+		OnChange: func(id vnodes.HostID, _ string, up bool) { knows <- change{id, up} },
 	})
 	if c := <-knows; c != (change{hostID(1), true}) {
 		t.Fatalf("node 2 was told %v", c)

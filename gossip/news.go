@@ -19,7 +19,7 @@ import (
 //	| version u8 = 1 | entry … |
 //
 //	entry   0            16        24          32         40          42
-//	        | host id    | seq u64 | epoch u64 | load u64 | n u16     | flags u8, if n > 0 | n-1 bytes for later versions |
+//	        | host id    | seq u64 | epoch u64 | unused 8 | n u16     | flags u8, if n > 0 | n-1 bytes for later versions |
 //
 // Flags: 1, the node is leaving; 2, its disk is stalled; 4, Contact.Minority; 8, Contact.CutOff.
 // A node passes on the flags that it does not know.
@@ -30,7 +30,6 @@ type news struct {
 	id    vnodes.HostID
 	seq   uint64
 	epoch uint64
-	load  uint64 // bytes
 	extra []byte
 }
 
@@ -70,7 +69,7 @@ func appendEntry(dst []byte, n *news) []byte {
 	dst = append(dst, n.id[:]...)
 	dst = binary.LittleEndian.AppendUint64(dst, n.seq)
 	dst = binary.LittleEndian.AppendUint64(dst, n.epoch)
-	dst = binary.LittleEndian.AppendUint64(dst, n.load)
+	dst = binary.LittleEndian.AppendUint64(dst, 0)
 	dst = binary.LittleEndian.AppendUint16(dst, uint16(len(n.extra)))
 	return append(dst, n.extra...)
 }
@@ -84,8 +83,7 @@ func decodeNews(b []byte, f func(news)) error {
 		if len(b) < entrySize {
 			return fmt.Errorf("%w: %d bytes of an entry of %d", errNews, len(b), entrySize)
 		}
-		n := news{id: vnodes.HostID(b[:16]), seq: binary.LittleEndian.Uint64(b[16:]), epoch: binary.LittleEndian.Uint64(b[24:]),
-			load: binary.LittleEndian.Uint64(b[32:])}
+		n := news{id: vnodes.HostID(b[:16]), seq: binary.LittleEndian.Uint64(b[16:]), epoch: binary.LittleEndian.Uint64(b[24:])}
 		size := int(binary.LittleEndian.Uint16(b[40:]))
 		b = b[entrySize:]
 		if size > maxExtra || size > len(b) {
@@ -138,15 +136,13 @@ func newNewsroom(self vnodes.HostID, generation uint64, v *view, size func() int
 	return r
 }
 
-// update changes what we say of ourselves; spread: at once.
-func (r *newsroom) update(f func(*news), spread bool) {
+// update changes what we say of ourselves, and spreads it at once.
+func (r *newsroom) update(f func(*news)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(&r.mu.self)
 	r.mu.self.seq++
-	if spread {
-		r.send(&r.mu.self)
-	}
+	r.send(&r.mu.self)
 }
 
 // send queues a broadcast in place of older news of the same node. REQUIRES: mu.
@@ -154,15 +150,14 @@ func (r *newsroom) send(n *news) {
 	r.queue.QueueBroadcast(&bulletin{n.id.String(), appendEntry([]byte{newsVersion}, n)})
 }
 
-// of gives the newest news of a node.
-func (r *newsroom) of(id vnodes.HostID) (news, bool) {
+// of gives the newest news of a node, which is zero if there is none.
+func (r *newsroom) of(id vnodes.HostID) news {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id == r.mu.self.id {
-		return r.mu.self, true
+		return r.mu.self
 	}
-	n, ok := r.mu.others[id]
-	return n, ok
+	return r.mu.others[id]
 }
 
 // stalled returns the other nodes whose newest news has flagStalled.

@@ -68,7 +68,7 @@ func (m *Members) members() map[vnodes.HostID]string {
 	return all
 }
 
-// unseen gives the addresses to try, sorted. Seeds and stored peers count only until the metadata log has members:
+// unseen gives the addresses to try, sorted. Stored peers count only until the metadata log has members:
 // whoever left must be left alone.
 func (m *Members) unseen(known map[vnodes.HostID]string) []string {
 	up, members := m.view.up(), m.members()
@@ -93,9 +93,6 @@ func (m *Members) unseen(known map[vnodes.HostID]string) []string {
 	if len(members) == 0 {
 		for id, addr := range known {
 			try(id, addr)
-		}
-		for _, addr := range m.opts.Seeds {
-			try(vnodes.HostID{}, addr)
 		}
 	}
 	slices.Sort(targets)

@@ -230,12 +230,12 @@ func TestTornTailIsCut(t *testing.T) {
 		whole = max(whole-1, 0) // records that lie before size
 		s := open(t, o)
 		want(t, fmt.Sprintf("pending of %d bytes", size), s.Pending(host(1)), whole)
-		want(t, "damage", s.Stats().Corrupt, 0)
+		want(t, "damage", s.stats.corrupt.Load(), 0)
 		torn := int64(1)
 		if size == ends[whole] || size == 0 {
 			torn = 0
 		}
-		want(t, fmt.Sprintf("torn at %d", size), s.Stats().Torn, torn)
+		want(t, fmt.Sprintf("torn at %d", size), s.stats.torn.Load(), torn)
 		closeStore(t, s)
 		if paths := segmentFiles(t, fs, host(1)); whole > 0 {
 			want(t, "bytes kept", len(readAll(t, fs, paths[0])), ends[whole])
@@ -259,7 +259,7 @@ func TestDamageInTheMiddleIsSetAside(t *testing.T) {
 				p.set(func() { clear(p.got) })
 				s := open(t, o)
 				want(t, fmt.Sprintf("pending, byte %d", at), s.Pending(host(1)), 2)
-				want(t, "counted", s.Stats().Corrupt, 1)
+				want(t, "counted", s.stats.corrupt.Load(), 1)
 				want(t, "kept aside", string(readAll(t, fs, name+corruptSuffix)) == string(damaged), true)
 				run(s, time.Second)
 				want(t, "delivered", p.delivered(host(1)), []string{"first", "third"})
@@ -303,7 +303,7 @@ func TestAnyFlippedBit(t *testing.T) {
 				if at >= headerBytes && len(got) != 2 {
 					t.Fatalf("byte %d bit %d: delivered %q", at, bit, got)
 				}
-				if st := s.Stats(); st.Corrupt+st.Torn != 1 {
+				if st := &s.stats; st.corrupt.Load()+st.torn.Load() != 1 {
 					t.Fatalf("byte %d bit %d: %+v, want it counted once", at, bit, st)
 				}
 				closeStore(t, s)
@@ -332,8 +332,8 @@ func TestDamageWhileRunning(t *testing.T) {
 		run(s, time.Second)
 		want(t, "delivered", p.delivered(host(1)), []string{"hint 0000", "hint 0003", "hint 0005"})
 		want(t, "pending", s.Pending(host(1)), 0)
-		st := s.Stats()
-		want(t, "corrupt and dropped", []int64{st.Corrupt, st.Dropped}, []int64{2, 3})
+		st := &s.stats
+		want(t, "corrupt and dropped", []int64{st.corrupt.Load(), st.dropped.Load()}, []int64{2, 3})
 		want(t, "kept aside", string(readAll(t, fs, name+corruptSuffix)) == string(damaged), true)
 		closeStore(t, s)
 	})
@@ -372,7 +372,7 @@ func TestFailedWriteIsSurvived(t *testing.T) {
 		want(t, "bytes", s.mu.peers[host(1)].bytes, 2*(headerBytes+recordBytes)+len("before")+len("after"))
 		closeStore(t, s)
 		s = open(t, testOptions(fs, p))
-		want(t, "damage after reopen", s.Stats().Corrupt+s.Stats().Torn, 0)
+		want(t, "damage after reopen", s.stats.corrupt.Load()+s.stats.torn.Load(), 0)
 		run(s, time.Second)
 		want(t, "delivered", p.delivered(host(1)), []string{"before", "after"})
 		want(t, "bytes", s.mu.peers[host(1)].bytes, 0)
@@ -487,7 +487,7 @@ func TestUnreadableSegmentIsTriedAgain(t *testing.T) {
 		s.Wake(host(1))
 		run(s, time.Second)
 		want(t, "delivered", p.delivered(host(1)), numbered(0, 5))
-		want(t, "corrupt", s.Stats().Corrupt, 0)
+		want(t, "corrupt", s.stats.corrupt.Load(), 0)
 		closeStore(t, s)
 	})
 }

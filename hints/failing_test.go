@@ -92,7 +92,7 @@ func failChange(t *testing.T, f *failing) (stopped bool) {
 			}
 			synctest.Wait()
 		}
-		if f.n <= 0 && f.op.Kind == "sync" && fatal == 0 && s.Stats().Added > 0 {
+		if f.n <= 0 && f.op.Kind == "sync" && fatal == 0 && s.stats.added.Load() > 0 {
 			t.Errorf("a failed sync of %s did not stop the store", f.op.Name)
 		}
 		s.Close()
@@ -189,7 +189,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 		if kept.Load()+busy.Load() != asked || busy.Load() == 0 || kept.Load() == 0 {
 			t.Errorf("%d kept, %d refused of %d", kept.Load(), busy.Load(), asked)
 		}
-		want(t, "refused", s.Stats().Busy, busy.Load())
+		want(t, "refused", s.stats.busy.Load(), busy.Load())
 		want(t, "pending", s.Pending(host(1)), kept.Load())
 		want(t, "lost", s.Lost()[host(1)], busy.Load())
 		closeStore(t, s)
@@ -238,15 +238,5 @@ func TestAFailedCutStopsTheStore(t *testing.T) {
 		run(s, time.Second)
 		want(t, "delivered", p.delivered(host(1)), []string{"before"})
 		closeStore(t, s)
-	})
-}
-
-func TestForgetAfterClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := open(t, testOptions(disk.Crashable(), newPeers()))
-		closeStore(t, s)
-		if err := s.Forget(host(1)); !errors.Is(err, ErrClosed) {
-			t.Errorf("got %v", err)
-		}
 	})
 }

@@ -77,7 +77,7 @@ func TestShedHintsAreSentAgain(t *testing.T) {
 		}
 		run(s, 10*time.Second)
 		want(t, "delivered", p.delivered(host(1)), numbered(0, 20))
-		want(t, "failures", s.Stats().Failures, 0)
+		want(t, "failures", s.stats.failures.Load(), 0)
 		if tries < 100 || tries > 200 { // at 0, 0.1, 0.3, 0.7, 1.5 and 3.1 s
 			t.Errorf("%d tries of 20 hints in 2 s, want about 6 each", tries)
 		}
@@ -116,7 +116,7 @@ func TestHintsTravelTogether(t *testing.T) {
 		s.Wake(host(1))
 		run(s, time.Second)
 		want(t, "pending", s.Pending(host(1)), 0)
-		want(t, "delivered, dropped, failures", []int64{s.Stats().Delivered, s.Stats().Dropped, s.Stats().Failures}, []int64{34, 1, 1})
+		want(t, "delivered, dropped, failures", []int64{s.stats.delivered.Load(), s.stats.dropped.Load(), s.stats.failures.Load()}, []int64{34, 1, 1})
 		closeStore(t, s)
 	})
 }

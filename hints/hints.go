@@ -36,8 +36,7 @@ var (
 	ErrRefused = errors.New("hints: permanently refused")
 	// ErrOverloaded, given to Deliver's done, says that the peer sheds hints: they go on after a pause, more slowly. It is no failure.
 	ErrOverloaded = errors.New("hints: the peer is too busy to accept hints now")
-	// ErrObsolete, given to Deliver's done, says that the hint need not be kept (its table is gone). Add's done gets it for a peer that was
-	// forgotten meanwhile.
+	// ErrObsolete, given to Deliver's done, says that the hint need not be kept (its table is gone).
 	ErrObsolete = errors.New("hints: obsolete")
 	// ErrClosed says that the store was closed.
 	ErrClosed = errors.New("hints: closed")
@@ -345,32 +344,6 @@ func (s *Store) tellLost() {
 	for _, id := range lost {
 		s.o.Lost(id)
 	}
-}
-
-// Forget drops a removed peer's hints, and returns when their files are gone.
-func (s *Store) Forget(id vnodes.HostID) error {
-	s.mu.Lock()
-	if s.mu.closed {
-		s.mu.Unlock()
-		return ErrClosed
-	}
-	delete(s.mu.lost, id)
-	s.mu.untold = slices.DeleteFunc(s.mu.untold, func(lost vnodes.HostID) bool { return lost == id })
-	p := s.mu.peers[id]
-	if p == nil {
-		s.mu.Unlock()
-		return nil
-	}
-	if p.forgotten == nil {
-		p.forgotten = make(chan struct{})
-		delete(s.mu.peers, id)
-		s.stats.dropped.Add(p.pending)
-		s.markDirty(p)
-	}
-	background.Signal(p.kick)
-	s.mu.Unlock()
-	<-p.forgotten
-	return p.forgetErr
 }
 
 // Close syncs and stops. End Run first: what is under way then counts as not delivered.

@@ -39,9 +39,8 @@ func TestLostHintsAreTold(t *testing.T) {
 				run(s, 3*ReplayInterval)
 				want(t, "lost", s.Lost(), map[vnodes.HostID]int64{host(1): int64(c.count)})
 				want(t, "told", told, []vnodes.HostID{host(1)})
-				if err := s.Forget(host(1)); err != nil {
-					t.Fatal(err)
-				}
+				s.o.Removed = func(id vnodes.HostID) bool { return id == host(1) }
+				s.forgetRemoved()
 				want(t, "lost after the peer was removed", s.Lost(), map[vnodes.HostID]int64{})
 				closeStore(t, s)
 			})
@@ -112,7 +111,7 @@ func loseByDisk(t *testing.T, _ disk.FS, _ *peers, o Options) *Store {
 	if err := tryAdd(s, host(1), "lost"); err == nil {
 		t.Fatal("a write failed, and the hint was acknowledged")
 	}
-	want(t, "counted", s.Stats().Unwritten, 1)
+	want(t, "counted", s.stats.unwritten.Load(), 1)
 	return s
 }
 

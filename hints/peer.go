@@ -128,8 +128,7 @@ type peer struct {
 	backoff    time.Duration
 	notBefore  time.Time
 
-	forgotten chan struct{} // not nil: the peer was removed; closed when its files are gone
-	forgetErr error         // set before forgotten is closed
+	forgotten bool // the peer was removed, and all its hints are delivered
 
 	// The writer's own:
 	active  *segment // appended to; nil: the next hint begins one

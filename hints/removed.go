@@ -23,7 +23,7 @@ func (s *Store) forgetRemoved() {
 		delete(s.mu.lost, id)
 		// bytes includes the hints that are queued or being written.
 		if p := s.mu.peers[id]; p != nil && p.bytes == 0 && len(p.segments) == 0 && !p.replaying {
-			p.forgotten = make(chan struct{})
+			p.forgotten = true
 			delete(s.mu.peers, id)
 			s.markDirty(p)
 		}

@@ -36,7 +36,7 @@ func (s *Store) ready() (peers []*peer) {
 func (s *Store) begin(p *peer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.replaying || p.forgotten != nil || s.mu.active >= maxReplays {
+	if p.replaying || p.forgotten || s.mu.active >= maxReplays {
 		return false
 	}
 	s.mu.active++
@@ -87,7 +87,7 @@ type step struct {
 type stepKind uint8
 
 const (
-	stepEnd  stepKind = iota // drained, failed or forgotten
+	stepEnd  stepKind = iota // drained or failed
 	stepWait                 // for a kick
 	stepSend
 )
@@ -121,7 +121,7 @@ func (s *Store) replay(ctx context.Context, p *peer) {
 				if g.rate == g.limit {
 					sched.From(ctx).NoteThrottled(time.Since(now))
 				}
-				continue // the peer may have died, or be forgotten
+				continue // the peer may have died
 			}
 			task := sched.Begin(ctx)
 			if b := s.gather(p, &r, &next, g.batch()); b != nil {
@@ -147,10 +147,6 @@ func (s *Store) throttle() (int64, <-chan struct{}) {
 func (s *Store) next(p *peer, alive bool) step {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.forgotten != nil {
-		p.replaying = false
-		return step{kind: stepEnd}
-	}
 	shed := p.shed
 	p.shed = false
 	busy := p.inFlight >= p.batches.Size() || p.inBytes >= MaxInFlightBytes

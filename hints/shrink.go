@@ -37,7 +37,7 @@ func (s *Store) shrink() {
 	}
 	r := &rewrite{seg, smaller, make(chan struct{})}
 	s.mu.Lock()
-	if s.mu.closed || s.mu.failed != nil || p.forgotten != nil {
+	if s.mu.closed || s.mu.failed != nil || p.forgotten {
 		close(r.done)
 	} else {
 		p.rewrite = r

@@ -6,34 +6,21 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
-// Stats counts since Open.
-type Stats struct {
-	Added     int64 // synced
-	Delivered int64
-	Expired   int64 // dropped at MaxAge
-	Obsolete  int64 // dropped because Deliver said so
-	Full      int64 // refused with ErrFull
-	Busy      int64 // refused with ErrBusy
-	Unwritten int64 // that the disk did not take
-	Dropped   int64 // refused for good, or the peer was forgotten
-	Failures  int64 // deliveries that failed
-	Shed      int64 // hints that their replica had no room for, sent again later
-	Corrupt   int64 // segments with a damaged record, set aside
-	Torn      int64 // segments whose tail was cut
-}
-
+// stats counts since Open.
 type stats struct {
-	added, delivered, expired, obsolete, full, busy, unwritten, dropped, failures, shed, corrupt, torn, freed atomic.Int64
-}
-
-// Stats gives the counters.
-func (s *Store) Stats() Stats {
-	c := &s.stats
-	return Stats{
-		Added: c.added.Load(), Delivered: c.delivered.Load(), Expired: c.expired.Load(), Obsolete: c.obsolete.Load(),
-		Full: c.full.Load(), Busy: c.busy.Load(), Unwritten: c.unwritten.Load(), Dropped: c.dropped.Load(), Failures: c.failures.Load(), Shed: c.shed.Load(),
-		Corrupt: c.corrupt.Load(), Torn: c.torn.Load(),
-	}
+	added     atomic.Int64 // synced
+	delivered atomic.Int64
+	expired   atomic.Int64 // dropped at MaxAge
+	obsolete  atomic.Int64 // dropped because Deliver said so
+	full      atomic.Int64 // refused with ErrFull
+	busy      atomic.Int64 // refused with ErrBusy
+	unwritten atomic.Int64 // that the disk did not take
+	dropped   atomic.Int64 // refused for good
+	failures  atomic.Int64 // deliveries that failed
+	shed      atomic.Int64 // hints that their replica had no room for, sent again later
+	corrupt   atomic.Int64 // segments with a damaged record, set aside
+	torn      atomic.Int64 // segments whose tail was cut
+	freed     atomic.Int64 // bytes of expired values
 }
 
 func (s *Store) show(r *metrics.Registry) {

@@ -345,7 +345,7 @@ func TestFailuresBackOff(t *testing.T) {
 		synctest.Wait()
 		// Backoffs of 0.5, 1, 2, 4, 8, 16, 32, 60, 60 s end at the next tick.
 		want(t, "tries at", tries, "[0s 1s 2s 4s 8s 16s 32s 1m4s 2m4s 3m4s]")
-		want(t, "failures", s.Stats().Failures, 10)
+		want(t, "failures", s.stats.failures.Load(), 10)
 		p.set(func() { p.answer = nil })
 		s.Wake(host(1))
 		synctest.Wait()
@@ -372,7 +372,7 @@ func TestObsoleteHintsAreDropped(t *testing.T) {
 		run(s, time.Second)
 		want(t, "delivered", p.delivered(host(1)), []string{"a", "c"})
 		want(t, "pending", s.Pending(host(1)), 0)
-		want(t, "obsolete", s.Stats().Obsolete, 1)
+		want(t, "obsolete", s.stats.obsolete.Load(), 1)
 		closeStore(t, s)
 	})
 }
@@ -391,7 +391,7 @@ func TestARefusedHintIsDropped(t *testing.T) {
 		add(t, s, host(1), "poison")
 		add(t, s, host(1), "good")
 		run(s, time.Second)
-		want(t, "dropped", s.Stats().Dropped, 1)
+		want(t, "dropped", s.stats.dropped.Load(), 1)
 		want(t, "delivered", p.delivered(host(1)), "[good]")
 		want(t, "pending", s.Pending(host(1)), 0)
 		closeStore(t, s)
@@ -415,7 +415,7 @@ func TestATransientRefusalKeepsTheHint(t *testing.T) {
 			add(t, s, host(1), fmt.Sprint("other ", i))
 			run(s, 10*time.Second)
 		}
-		want(t, "dropped", s.Stats().Dropped, 0)
+		want(t, "dropped", s.stats.dropped.Load(), 0)
 		want(t, "pending", s.Pending(host(1)), 0)
 		want(t, "delivered", len(p.delivered(host(1))), 21)
 		closeStore(t, s)
@@ -436,7 +436,7 @@ func TestFullIsRefusedAndCounted(t *testing.T) {
 			t.Fatalf("got %v, want ErrFull", err)
 		}
 		add(t, s, host(2), "others have their own bound"[:9])
-		want(t, "counted", s.Stats().Full, 1)
+		want(t, "counted", s.stats.full.Load(), 1)
 		run(s, time.Second)
 		add(t, s, host(1), "room now.")
 		closeStore(t, s)
@@ -468,54 +468,15 @@ func TestOldHintsExpire(t *testing.T) {
 		}
 		time.Sleep(40 * time.Minute)
 		run(s, ReplayInterval) // a dead peer's go by segments; one segment has hints of both ages
-		if n := s.Stats().Expired; n < 8 || n > 10 {
+		if n := s.stats.expired.Load(); n < 8 || n > 10 {
 			t.Errorf("%d expired while the peer was down, want nearly all of the 10 old ones", n)
 		}
-		want(t, "expired and pending", s.Stats().Expired+s.Pending(host(1)), 15)
+		want(t, "expired and pending", s.stats.expired.Load()+s.Pending(host(1)), 15)
 		p.set(func() { p.down[host(1)] = false })
 		run(s, time.Second)
-		want(t, "expired", s.Stats().Expired, 10)
+		want(t, "expired", s.stats.expired.Load(), 10)
 		want(t, "delivered", p.delivered(host(1)), numbered(10, 15))
 		want(t, "pending", s.Pending(host(1)), 0)
-		closeStore(t, s)
-	})
-}
-
-func TestForgetRemovesEverything(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fs, p := disk.Crashable(), newPeers()
-		o := testOptions(fs, p)
-		o.InFlight, o.BatchBytes = 1, 1
-		s := open(t, o)
-		for _, h := range numbered(0, 5) {
-			add(t, s, host(1), h)
-			add(t, s, host(2), h)
-		}
-		p.set(func() { p.hold = true })
-		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan struct{})
-		go func() { s.Run(ctx); close(ended) }()
-		synctest.Wait() // both replays are waiting for an answer
-		if err := s.Forget(host(1)); err != nil {
-			t.Fatal(err)
-		}
-		synctest.Wait()
-		want(t, "pending", s.PendingAll(), map[vnodes.HostID]int64{host(2): 5})
-		for _, name := range files(t, fs) {
-			if strings.HasPrefix(name, host(1).String()) {
-				t.Errorf("%s is still there", name)
-			}
-		}
-		add(t, s, host(1), "it is back")
-		want(t, "pending of the new log", s.Pending(host(1)), 1)
-		if err := s.Forget(host(9)); err != nil {
-			t.Errorf("forget an unknown peer: %v", err)
-		}
-		cancel()
-		<-ended
-		closeStore(t, s)
-		s = open(t, o)
-		want(t, "pending after reopen", s.PendingAll(), map[vnodes.HostID]int64{host(1): 1, host(2): 5})
 		closeStore(t, s)
 	})
 }

@@ -38,7 +38,7 @@ func TestReplayFillsADistantLink(t *testing.T) {
 			}
 			added.Wait()
 			run(s, within)
-			if got := s.Stats().Delivered; got != count || longestQueue > 3*roundTrip {
+			if got := s.stats.delivered.Load(); got != count || longestQueue > 3*roundTrip {
 				t.Errorf("at %d bytes/s: %d of %d hints after %v, and a queue of %v", perSecond, got, count, within, longestQueue)
 			}
 			time.Sleep(time.Minute) // for the answers of a replay that failed the test

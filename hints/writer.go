@@ -60,7 +60,7 @@ func (s *Store) nextJob() (j job, more bool) {
 	p := s.mu.dirty[0]
 	s.mu.dirty = s.mu.dirty[1:]
 	p.dirty = false
-	j = job{peer: p, forgotten: p.forgotten != nil, remove: p.takeDelivered()}
+	j = job{peer: p, forgotten: p.forgotten, remove: p.takeDelivered()}
 	j.batch, p.queue = p.queue, nil
 	j.rewrite, p.rewrite = p.rewrite, nil
 	j.save, p.saveNow = p.saveNow || len(j.remove) > 0, false
@@ -72,9 +72,7 @@ func (s *Store) perform(j job) {
 		s.replaceSegment(j.peer, j.rewrite)
 	}
 	if j.forgotten {
-		s.release(j.peer, j.batch, ErrObsolete)
-		j.peer.forgetErr = s.forgetFiles(j.peer)
-		close(j.peer.forgotten)
+		_ = s.forgetFiles(j.peer) // what stays has no hints
 		return
 	}
 	if j.save {
@@ -109,10 +107,8 @@ func (s *Store) release(p *peer, batch []queued, err error) {
 	s.mu.Lock()
 	p.bytes -= size
 	s.mu.queued -= size
-	if p.forgotten == nil {
-		s.stats.unwritten.Add(int64(len(batch)))
-		s.lose(p.id, int64(len(batch)))
-	}
+	s.stats.unwritten.Add(int64(len(batch)))
+	s.lose(p.id, int64(len(batch)))
 	s.mu.Unlock()
 	for _, q := range batch {
 		q.done(err)

@@ -42,7 +42,7 @@ func (c *cluster) reportLog(ctx context.Context, t *schema.Table, progress schem
 }
 
 // withLogChange adds the time to a change that concerns a change log.
-func (c *cluster) withLogChange(ctx context.Context, ch *schema.Change) *schema.Change {
+func (c *cluster) withLogChange(ch *schema.Change) *schema.Change {
 	t, exists := c.Catalog().Table(ch.Keyspace, ch.Name)
 	logged := exists && t.Log != nil
 	sets, _ := ch.LogOptions()

@@ -216,7 +216,7 @@ func (c *cluster) ProposeSchema(ctx context.Context, ch *schema.Change) (*metalo
 		return c.log.Propose(ctx, &metalog.Entry{Kind: metalog.EntryMove, Change: ch.Append(nil)})
 	}
 	clockErr := c.clock.AdmitWrite() // before the next line takes timestamps
-	ch = c.withRecoveryTime(ctx, c.withLogChange(ctx, ch))
+	ch = c.withRecoveryTime(ctx, c.withLogChange(ch))
 	ch = ch.WithCompanions()
 	if hasTimestamp(ch) {
 		if err := cmp.Or(clockErr, c.clock.Trusted()); err != nil {

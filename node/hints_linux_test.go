@@ -153,7 +153,7 @@ func TestDrainHints(t *testing.T) {
 		t.Errorf("%d rows, want %d", got, hintCount)
 	}
 	n := time.Duration(hintCount)
-	t.Logf("%d hints drained in %v: %v and %v of CPU a hint, both sides; %+v", n, took, took/n, used/n, store.Stats())
+	t.Logf("%d hints drained in %v: %v and %v of CPU a hint, both sides", n, took, took/n, used/n)
 }
 
 // One hint that its replica refuses must not take with it those that travel with it.

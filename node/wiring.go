@@ -94,8 +94,8 @@ func (n *instance) openStore() error {
 	if err != nil {
 		return err
 	}
-	n.clock, err = clock.New(clock.Options{Wall: n.Host.Wall, Ceiling: ceiling, Persist: sys.putCeiling, Suspect: n.skew.Suspect})
-	return err
+	n.clock = clock.New(clock.Options{Wall: n.Host.Wall, Ceiling: ceiling, Persist: sys.putCeiling, Suspect: n.skew.Suspect})
+	return nil
 }
 
 func (n *instance) openTransport() error {

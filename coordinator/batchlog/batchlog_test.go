@@ -51,14 +51,12 @@ func newKit(t *testing.T, change ...func(*Options)) *kit {
 
 func (k *kit) open(change ...func(*Options)) {
 	k.t.Helper()
-	c, err := clock.New(clock.Options{})
-	if err != nil {
-		k.t.Fatal(err)
-	}
+	c := clock.New(clock.Options{})
 	o := Options{Store: k, Clock: c, Deliver: k.try}
 	for _, f := range change {
 		f(&o)
 	}
+	var err error
 	if k.log, err = Open(o); err != nil {
 		k.t.Fatal(err)
 	}

@@ -94,10 +94,7 @@ func (h *storedHistory) read(_ context.Context, r coordinator.ReadRequest) ([]by
 
 // walk returns a line for each row, with the times and effects of its steps. The history keeps one second.
 func (h *storedHistory) walk(t *testing.T, now time.Time, truncated int64) (lines []string, err error) {
-	hlc, err := clock.New(clock.Options{Wall: func() time.Time { return now }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	hlc := clock.New(clock.Options{Wall: func() time.Time { return now }})
 	src := &source{History: schema.History{Until: truncated}, since: historyBegins}
 	src.versions.table, src.copied.table = &schema.Table{Storage: versionsStorage}, &schema.Table{Storage: copyStorage}
 	s := &Service{Options: Options{Coordinator: &coordinator.Coordinator{Options: coordinator.Options{Clock: hlc}}}}

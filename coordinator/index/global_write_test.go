@@ -34,10 +34,7 @@ func TestEntriesHaveTheOrderOfTheirRows(t *testing.T) {
 
 // After all clocks were set back, timestamps stand still, and those of a node that restarts are some seconds ahead.
 func TestEntriesSettleWhileTimestampsStand(t *testing.T) {
-	hlc, err := clock.New(clock.Options{Ceiling: time.Now().Add(24 * time.Hour).UnixMicro()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	hlc := clock.New(clock.Options{Ceiling: time.Now().Add(24 * time.Hour).UnixMicro()})
 	defer hlc.Close()
 	c := &Coordinator{Options: &coordinator.Options{Clock: hlc}}
 	stamp := c.openStamp()

@@ -519,14 +519,7 @@ func decodePlainRead(body []byte) (*ReadMessage, error) {
 	return m, d.err
 }
 
-// DecodeReadReply reads a ReadReply in place: it aliases body.
-func DecodeReadReply(body []byte) (*ReadReply, error) {
-	r := &ReadReply{}
-	err := r.Decode(body)
-	return r, err
-}
-
-// Decode is DecodeReadReply into r.
+// Decode reads a ReadReply in place: it aliases body.
 func (r *ReadReply) Decode(body []byte) error {
 	d := newDecoder(body)
 	defer d.release()

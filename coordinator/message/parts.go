@@ -3,6 +3,8 @@ package message
 import (
 	"encoding/binary"
 
+	"github.com/nodedb/nodedb/vnodes/base/fields"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -20,16 +22,13 @@ func packParts(b *storeapi.Between) (packed []byte) {
 
 // unpackParts returns nil for what it cannot read.
 func unpackParts(packed []byte) (parts []storeapi.Between) {
-	for len(packed) > 0 {
-		var bounds [2][]byte
-		for i := range bounds {
-			size, n := binary.Uvarint(packed)
-			if n <= 0 || size > uint64(len(packed)-n) {
-				return nil
-			}
-			bounds[i], packed = packed[n:n+int(size)], packed[n+int(size):]
+	for r := (fields.Reader{Rest: packed, Invalid: row.ErrCorrupt}); len(r.Rest) > 0; {
+		low := r.Take("bound", r.Count("length"))
+		high := r.Take("bound", r.Count("length"))
+		if r.Err != nil {
+			return nil
 		}
-		parts = append(parts, storeapi.Between{Low: bounds[0], High: bounds[1]})
+		parts = append(parts, storeapi.Between{Low: low, High: high})
 	}
 	return parts
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
@@ -208,12 +209,9 @@ func (w *Watchers) Watch(ctx context.Context, long time.Duration, n int) (Heat, 
 	if !w.begin(x) {
 		return Heat{}, ErrWatched
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(long):
-	}
+	err := clock.Sleep(ctx, long)
 	w.end(x)
-	return Join(n, x.heat()), ctx.Err()
+	return Join(n, x.heat()), err
 }
 
 func (w *Watchers) begin(x *watch) bool {

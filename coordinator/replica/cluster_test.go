@@ -150,9 +150,7 @@ func (c *testCluster) addNode(i int, view *view.View) *testNode {
 		m.dc = n.DC
 	}
 	var err error
-	if m.clock, err = clock.New(clock.Options{}); err != nil {
-		c.t.Fatal(err)
-	}
+	m.clock = clock.New(clock.Options{})
 	m.replica = New(healthy(Options{Self: m.id, Store: m.store, Cluster: m, Clock: m.clock, Readers: 2, Admission: &m.admission, Incarnation: uint64(i + 1)}))
 	m.replica.Register(m)
 	m.traces = trace.New(netip.AddrPortFrom(netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", i+1)), 7000), time.Now, nil)

@@ -383,6 +383,6 @@ func FuzzDecodeMessages(f *testing.F) {
 			}
 		}
 		_, _ = message.DecodeRead(body)
-		_, _ = message.DecodeReadReply(body)
+		_ = new(message.ReadReply).Decode(body)
 	})
 }

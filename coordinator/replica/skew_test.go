@@ -17,13 +17,10 @@ func wallOf(t *testing.T, m *testNode, start time.Duration) (off, suspects *atom
 	t.Helper()
 	off, suspects = &atomic.Int64{}, &atomic.Int64{}
 	off.Store(int64(start))
-	cl, err := clock.New(clock.Options{
+	cl := clock.New(clock.Options{
 		Wall:    func() time.Time { return time.Now().Add(time.Duration(off.Load())) },
 		Suspect: func() { suspects.Add(1) },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	m.clock, m.replica.Clock, m.coordinator.Clock, m.batches.Clock = cl, cl, cl, cl
 	return off, suspects
 }

@@ -32,10 +32,7 @@ func TestPushedBallotsDiffer(t *testing.T) {
 // A clock that is not trusted stands still, at an even or an odd timestamp.
 func TestBallotsOfADistrustedClockDiffer(t *testing.T) {
 	for before := range 4 {
-		hlc, err := clock.New(clock.Options{Wall: func() time.Time { return time.Unix(1000, 0) }, Mono: func() time.Duration { return 0 }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		hlc := clock.New(clock.Options{Wall: func() time.Time { return time.Unix(1000, 0) }, Mono: func() time.Duration { return 0 }})
 		t.Cleanup(hlc.Close)
 		c := &Coordinator{Options: &coordinator.Options{Clock: hlc}}
 		given := map[uint64]bool{c.nextBallot(nil, &ballotLead{}).Time: true}

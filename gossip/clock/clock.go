@@ -110,7 +110,7 @@ type Options struct {
 
 // New starts a clock above the ceiling. It stores nothing: the first timestamp does, so that a clock that was found to be wrong before it gave one leaves
 // no ceiling behind.
-func New(o Options) (*HLC, error) {
+func New(o Options) *HLC {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
@@ -133,7 +133,7 @@ func New(o Options) (*HLC, error) {
 	c.first = max(o.Ceiling, c.ownTime()-1)
 	c.last.Store(c.first)
 	c.standAt(c.first)
-	return c, nil
+	return c
 }
 
 // Now gives the next timestamp, in microseconds. A clock that is not trusted gives its last one again: nothing may be

@@ -22,7 +22,6 @@ func (w *wallClock) mono() time.Duration     { return time.Duration(w.passed.Loa
 func (w *wallClock) advance(d time.Duration) { w.passed.Add(int64(d)); w.jump(d) }
 func (w *wallClock) jump(d time.Duration)    { w.us.Add(d.Microseconds()) }
 func (w *wallClock) micro() int64            { return w.us.Load() }
-func mustNew(t *testing.T, o Options) *HLC   { t.Helper(); c, err := New(o); failIf(t, err); return c }
 func failIf(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -37,7 +36,7 @@ const noon = int64(1_700_000_000_000_000)
 
 func TestNowFollowsTheWallClockAndNeverRepeats(t *testing.T) {
 	wall := newWall(noon)
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono})
+	c := New(Options{Wall: wall.now, Mono: wall.mono})
 	defer c.Close()
 	if got := c.Now(); got != noon {
 		t.Fatalf("first Now gave %d, want the wall clock %d", got, noon)
@@ -55,7 +54,7 @@ func TestNowFollowsTheWallClockAndNeverRepeats(t *testing.T) {
 func TestLookingMovesNothing(t *testing.T) {
 	passed := time.Duration(0)
 	o := Options{Wall: func() time.Time { return time.UnixMicro(noon).Add(600 + passed) }, Mono: func() time.Duration { return 700 + passed }}
-	curious, other := mustNew(t, o), mustNew(t, o)
+	curious, other := New(o), New(o)
 	defer curious.Close()
 	defer other.Close()
 	for passed < compareEvery/2 { // then the other looks, too
@@ -70,7 +69,7 @@ func TestLookingMovesNothing(t *testing.T) {
 func TestWallClockJumps(t *testing.T) {
 	wall := newWall(noon)
 	var stored atomic.Int64
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
 	defer c.Close()
 	last := c.Now()
 	for _, jump := range []time.Duration{time.Hour, -time.Hour, -24 * time.Hour, 48 * time.Hour, -time.Microsecond} {
@@ -94,7 +93,7 @@ func TestRestartStartsAboveEverythingGivenBefore(t *testing.T) {
 	var stored atomic.Int64
 	last := int64(0)
 	for run := range 200 {
-		c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Ceiling: stored.Load(), Persist: persistTo(&stored)})
+		c := New(Options{Wall: wall.now, Mono: wall.mono, Ceiling: stored.Load(), Persist: persistTo(&stored)})
 		first := c.Now()
 		if first <= last {
 			t.Fatalf("run %d: Now gave %d, an earlier run %d", run, first, last)
@@ -117,7 +116,7 @@ func TestRestartStartsAboveEverythingGivenBefore(t *testing.T) {
 
 func TestUpdate(t *testing.T) {
 	wall := newWall(noon)
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, MaxSkew: 2 * time.Second})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, MaxSkew: 2 * time.Second})
 	defer c.Close()
 	failIf(t, c.Update(noon-5))
 	if got := c.Now(); got != noon {
@@ -137,7 +136,7 @@ func TestUpdate(t *testing.T) {
 
 func TestSecondsNeverGoBack(t *testing.T) {
 	wall := newWall(noon)
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono})
+	c := New(Options{Wall: wall.now, Mono: wall.mono})
 	defer c.Close()
 	first := c.Seconds()
 	if first != noon/1_000_000 {
@@ -157,7 +156,7 @@ func TestSecondsNeverGoBack(t *testing.T) {
 func TestCeilingIsStoredRarely(t *testing.T) {
 	wall := newWall(noon)
 	var stores atomic.Int64
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: func(int64) error { stores.Add(1); return nil }})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: func(int64) error { stores.Add(1); return nil }})
 	for range 60_000 { // a minute
 		wall.advance(time.Millisecond)
 		c.Now()
@@ -172,7 +171,7 @@ func TestNowWaitsForTheCeilingOnlyWhenItMust(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stall = 10 * time.Second
 		var slow atomic.Bool
-		c := mustNew(t, Options{Persist: func(int64) error {
+		c := New(Options{Persist: func(int64) error {
 			if slow.Load() {
 				time.Sleep(stall)
 			}
@@ -200,13 +199,13 @@ func TestNowWaitsForTheCeilingOnlyWhenItMust(t *testing.T) {
 
 func TestPersistFailures(t *testing.T) {
 	boom := errors.New("boom")
-	first := mustNew(t, Options{Persist: func(int64) error { return boom }})
+	first := New(Options{Persist: func(int64) error { return boom }})
 	if first.Now(); !errors.Is(first.Err(), boom) {
 		t.Fatalf("Err gave %v", first.Err())
 	}
 	wall := newWall(noon)
 	var fail atomic.Bool
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: func(int64) error {
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: func(int64) error {
 		if fail.Load() {
 			return boom
 		}
@@ -233,7 +232,7 @@ func TestConcurrentNowIsUnique(t *testing.T) {
 	const callers, each = 8, 5000
 	wall := newWall(noon)
 	var stored atomic.Int64
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
 	got := make([][]int64, callers)
 	var wg sync.WaitGroup
 	for i := range callers {
@@ -270,10 +269,7 @@ func TestConcurrentNowIsUnique(t *testing.T) {
 }
 
 func BenchmarkNow(b *testing.B) {
-	c, err := New(Options{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	c := New(Options{})
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {

@@ -20,7 +20,7 @@ type machine struct {
 func newMachine(t *testing.T, wall int64, ceiling int64) *machine {
 	t.Helper()
 	m := &machine{wall: newWall(wall)}
-	m.HLC = mustNew(t, Options{Wall: m.wall.now, Mono: m.wall.mono, Ceiling: ceiling, Suspect: func() { m.suspects.Add(1) }})
+	m.HLC = New(Options{Wall: m.wall.now, Mono: m.wall.mono, Ceiling: ceiling, Suspect: func() { m.suspects.Add(1) }})
 	t.Cleanup(m.Close)
 	return m
 }
@@ -289,7 +289,7 @@ func TestAWrongStartIsTakenBack(t *testing.T) {
 	wall := newWall(noon + time.Hour.Microseconds())
 	var stored atomic.Int64
 	ceiling := noon - 1000
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Ceiling: ceiling, Persist: persistTo(&stored)})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Ceiling: ceiling, Persist: persistTo(&stored)})
 	defer c.Close()
 	other := newMachine(t, noon, 0)
 	judge := func() Verdict { return c.Judge(1, []Reading{c.Read("other", other.Wall(), other.Stamp(), 0)}) }
@@ -337,7 +337,7 @@ func TestAcceptRefusesAnotherJump(t *testing.T) {
 func TestASlowReadingSaysNothing(t *testing.T) {
 	wall := newWall(noon)
 	slow := time.Duration(0)
-	c := mustNew(t, Options{Mono: wall.mono, Wall: func() time.Time {
+	c := New(Options{Mono: wall.mono, Wall: func() time.Time {
 		now := wall.now()
 		wall.advance(slow)
 		return now

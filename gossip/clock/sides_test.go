@@ -67,7 +67,7 @@ func TestClocksThatAllStandOutweighALaterOne(t *testing.T) {
 
 func TestAClockStaysAboveWhatItHasAdmitted(t *testing.T) {
 	wall, ceiling := newWall(noon-time.Hour.Microseconds()), int64(0)
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: func(us int64) error { ceiling = us; return nil }})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: func(us int64) error { ceiling = us; return nil }})
 	defer c.Close()
 	c.Judge(1, []Reading{c.Read("right", noon, noon, 0)})
 	if err := errors.Join(c.Admit(noon), c.SaveAdmitted()); err != nil || ceiling != noon {

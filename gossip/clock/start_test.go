@@ -12,11 +12,8 @@ func TestCeilingOutlivesRefusedStart(t *testing.T) {
 	real := time.Now()
 	mono := time.Duration(0)
 	open := func(off time.Duration) *HLC {
-		c, err := New(Options{Wall: func() time.Time { return real.Add(off + mono) }, Mono: func() time.Duration { return mono },
+		c := New(Options{Wall: func() time.Time { return real.Add(off + mono) }, Mono: func() time.Duration { return mono },
 			Ceiling: ceiling.Load(), Persist: func(v int64) error { ceiling.Store(v); return nil }})
-		if err != nil {
-			t.Fatal(err)
-		}
 		return c
 	}
 	c := open(24 * time.Hour)
@@ -37,7 +34,7 @@ func TestCeilingOutlivesRefusedStart(t *testing.T) {
 func TestOneWrongClockProvesNothing(t *testing.T) {
 	real := time.Now()
 	mono := time.Duration(0)
-	c, _ := New(Options{Wall: func() time.Time { return real.Add(mono) }, Mono: func() time.Duration { return mono }})
+	c := New(Options{Wall: func() time.Time { return real.Add(mono) }, Mono: func() time.Duration { return mono }})
 	bad := real.Add(time.Hour).UnixMicro()
 	c.Judge(4, []Reading{c.Read("b", bad, bad, 0)}) // of four others only the bad one answered
 	for range 100 {
@@ -53,10 +50,7 @@ func TestOneWrongClockProvesNothing(t *testing.T) {
 func TestAVerdictLapses(t *testing.T) {
 	real := time.Now()
 	mono := time.Duration(0)
-	c, err := New(Options{Wall: func() time.Time { return real.Add(mono) }, Mono: func() time.Duration { return mono }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := New(Options{Wall: func() time.Time { return real.Add(mono) }, Mono: func() time.Duration { return mono }})
 	bad := real.Add(time.Hour).UnixMicro()
 	if v := c.Judge(1, []Reading{c.Read("b", bad, bad, 0)}); v.Trust == nil {
 		t.Fatal("the only other node differs by an hour, and nothing is refused")
@@ -76,20 +70,14 @@ func TestAVerdictLapses(t *testing.T) {
 func TestTwoOfThree(t *testing.T) {
 	real := time.Now()
 	var suspended, mono time.Duration
-	c, err := New(Options{Wall: func() time.Time { return real.Add(mono + suspended) }, Mono: func() time.Duration { return mono }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := New(Options{Wall: func() time.Time { return real.Add(mono + suspended) }, Mono: func() time.Duration { return mono }})
 	c.Now()
 	mono, suspended = time.Second, time.Hour
 	good := real.Add(mono + suspended).UnixMicro()
 	if v := c.Judge(2, []Reading{c.Read("b", good, good, 0)}); v.Adopted == 0 || v.Doubt != nil || v.Trust != nil {
 		t.Errorf("resumed: %+v", v)
 	}
-	wrong, err := New(Options{Wall: func() time.Time { return real.Add(time.Hour + mono) }, Mono: func() time.Duration { return mono }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	wrong := New(Options{Wall: func() time.Time { return real.Add(time.Hour + mono) }, Mono: func() time.Duration { return mono }})
 	at := real.Add(mono).UnixMicro()
 	both := []Reading{wrong.Read("b", at, at, 0), wrong.Read("d", at, at, 0)}
 	if v := wrong.Judge(2, both); v.Trust == nil {

@@ -9,7 +9,7 @@ import (
 func TestOnlyKeptTimestampsRaiseTheCeiling(t *testing.T) {
 	wall := newWall(noon)
 	var stored atomic.Int64
-	c := mustNew(t, Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
+	c := New(Options{Wall: wall.now, Mono: wall.mono, Persist: persistTo(&stored)})
 	defer c.Close()
 	first, second := c.Tentative(), c.Tentative()
 	if second <= first || stored.Load() != 0 {
@@ -60,7 +60,7 @@ func TestNowAfterManyTentativeTimestamps(t *testing.T) {
 func TestTentativeTimestampsDifferAtTheFirstAgreement(t *testing.T) {
 	wall := newWall(noon)
 	var meanwhile atomic.Pointer[func()]
-	c := mustNew(t, Options{Wall: wall.now, Mono: func() time.Duration {
+	c := New(Options{Wall: wall.now, Mono: func() time.Duration {
 		if f := meanwhile.Swap(nil); f != nil {
 			(*f)()
 		}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
@@ -31,10 +32,8 @@ func (t *TCP) accept() {
 				return
 			}
 			t.opts.Logger.Warn("accepting a connection from a node failed; trying again", "error", err)
-			select {
-			case <-t.ctx.Done():
+			if clock.Sleep(t.ctx, pause) != nil {
 				return
-			case <-time.After(pause):
 			}
 			pause = min(2*pause, maxAcceptPause)
 			continue
@@ -52,7 +51,6 @@ func (t *TCP) admit(nc net.Conn) bool {
 	full := t.mu.inbound >= t.opts.MaxConns
 	if !full {
 		t.mu.inbound++
-		t.stats.Inbound.Store(int64(t.mu.inbound))
 	}
 	t.mu.Unlock()
 	if full {
@@ -79,7 +77,6 @@ func (t *TCP) leave() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.inbound--
-	t.stats.Inbound.Store(int64(t.mu.inbound))
 }
 
 // source is the address we dial from: on a loopback address of ours, so that several nodes on one machine can be told

@@ -17,7 +17,6 @@ type Stats struct {
 	Shed       atomic.Int64 // of those, answered CodeOverloaded
 	Expired    atomic.Int64 // of those, answered CodeExpired
 	Dials      atomic.Int64 // attempts to connect
-	Inbound    atomic.Int64 // connections that others have open now
 	BytesIn    atomic.Int64
 	BytesOut   atomic.Int64
 

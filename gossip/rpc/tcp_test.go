@@ -295,7 +295,7 @@ func TestStats(t *testing.T) {
 		}
 	}
 	x, y := a.Stats(), b.Stats()
-	if x.Calls.Load() != 3 || y.Requests.Load() != 3 || y.Inbound.Load() != 1 || x.Dials.Load() != 1 || x.BytesOut.Load() == 0 ||
+	if x.Calls.Load() != 3 || y.Requests.Load() != 3 || x.Dials.Load() != 1 || x.BytesOut.Load() == 0 ||
 		y.BytesOut.Load() == 0 || y.BytesIn.Load() == 0 {
 		t.Fatalf("a counted %+v, b %+v", x, y)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -26,10 +27,7 @@ func (g *Guard) EnsureAdministrator(ctx context.Context) {
 			return
 		}
 		g.Logger.Warn("cannot create the initial superuser yet, so nobody can log in; retrying", "why", err)
-		select {
-		case <-time.After(administratorRetry):
-		case <-ctx.Done():
-		}
+		_ = clock.Sleep(ctx, administratorRetry) // the loop checks ctx
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -19,17 +18,6 @@ import (
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
-
-// SecureConfig is config.Load with `secure` given as a flag. It also creates the node's certificate, if it has none.
-func SecureConfig(file string, environ []string, flags map[string]string) (*config.Config, error) {
-	secure := map[string]string{"secure": "true"}
-	maps.Copy(secure, flags)
-	c, err := config.Load(file, environ, secure)
-	if err != nil {
-		return nil, err
-	}
-	return c, useOwnCertificate(c)
-}
 
 // wildcardName is the name of the files of a node that listens on all addresses.
 const wildcardName = "node"

@@ -1,11 +1,18 @@
 package security
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/nodedb/nodedb/node/config"
+)
 
 func TestCertificateFilesAreThoseThatTheNodeMakes(t *testing.T) {
 	for _, listen := range []string{"127.0.0.1", "localhost"} {
-		flags := map[string]string{"listen": listen, "data": t.TempDir()}
-		c, err := SecureConfig("", nil, flags)
+		flags := map[string]string{"secure": "true", "listen": listen, "data": t.TempDir()}
+		c, err := config.Load("", nil, flags)
+		if err == nil {
+			err = useOwnCertificate(c)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

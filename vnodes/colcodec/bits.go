@@ -113,10 +113,10 @@ func (p packed) holding(values []int64) packed {
 }
 
 func (r *Reader) packed(n int) packed {
-	p := packed{base: r.varint(), step: r.uvarint(), largest: r.uvarint()}
+	p := packed{base: r.in.Varint(), step: r.in.Uvarint(), largest: r.in.Uvarint()}
 	p.width = widthOf(p.largest)
-	codes := r.take(packedBytes(n, p.width))
-	if r.require(p.step > 0) {
+	codes := r.in.Take(packedBytes(n, p.width))
+	if r.in.Require(p.step > 0) {
 		p.codes = codes[:len(codes)+padding]
 	}
 	return p
@@ -125,7 +125,7 @@ func (r *Reader) packed(n int) packed {
 // unpacked reads a packed list and decodes it; nil if the chunk is damaged.
 func (r *Reader) unpacked(n int) []int64 {
 	p := r.packed(n)
-	if r.damaged {
+	if r.in.Damaged {
 		return nil
 	}
 	values := make([]int64, n)

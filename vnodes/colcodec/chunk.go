@@ -90,20 +90,19 @@ type Reader struct {
 	Rows  int
 	Nulls []bool // nil: there are none
 
-	rest    []byte // with the padding
-	damaged bool
+	in Cursor // ends before the padding, which the capacity of what it takes includes
 }
 
 // NewReader begins to read a chunk.
 func NewReader(chunk []byte) *Reader {
-	r := &Reader{rest: chunk}
-	r.require(r.byte() == Version)
-	r.Rows = r.count(MaxRows)
-	hasNulls := r.byte()
-	if !r.require(hasNulls <= 1) || hasNulls == 0 {
+	r := &Reader{in: Cursor{Rest: chunk[:max(0, len(chunk)-padding)]}}
+	r.in.Require(r.in.Byte() == Version)
+	r.Rows = r.in.Count(MaxRows)
+	hasNulls := r.in.Byte()
+	if !r.in.Require(hasNulls <= 1) || hasNulls == 0 {
 		return r
 	}
-	if bitmap := r.take((r.Rows + 7) / 8); !r.damaged {
+	if bitmap := r.in.Take((r.Rows + 7) / 8); !r.in.Damaged {
 		r.Nulls = make([]bool, r.Rows)
 		for i := range r.Nulls {
 			r.Nulls[i] = bitmap[i/8]>>(i%8)&1 != 0
@@ -114,54 +113,10 @@ func NewReader(chunk []byte) *Reader {
 
 // Close reports whether the chunk was whole, and all of it was read.
 func (r *Reader) Close() error {
-	if !r.require(len(r.rest) == padding) {
+	if !r.in.Require(len(r.in.Rest) == 0) {
 		return ErrDamaged
 	}
 	return nil
-}
-
-// require notes a violation of the format, and reports whether there was none so far.
-func (r *Reader) require(ok bool) bool {
-	r.damaged = r.damaged || !ok
-	return !r.damaged
-}
-
-// take returns the next n bytes, or nil. Their capacity includes the padding.
-func (r *Reader) take(n int) []byte {
-	if !r.require(n <= len(r.rest)-padding) {
-		return nil
-	}
-	b := r.rest[:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *Reader) byte() byte {
-	if b := r.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *Reader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if !r.require(n > 0) || r.take(n) == nil {
-		return 0
-	}
-	return v
-}
-
-func (r *Reader) varint() int64 {
-	v := r.uvarint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-// count reads a number up to a limit; 0 if the chunk is damaged.
-func (r *Reader) count(limit int) int {
-	if v := r.uvarint(); r.require(v <= uint64(limit)) {
-		return int(v)
-	}
-	return 0
 }
 
 // zeroNulls clears the values of the NULLs among some rows.

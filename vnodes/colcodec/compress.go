@@ -62,10 +62,10 @@ func (c Compression) append(dst, raw []byte) []byte {
 
 // decompressed returns size bytes in memory of their own; nil if the chunk is damaged.
 func (r *Reader) decompressed(size int) []byte {
-	method := Compression(r.byte())
-	stored := r.take(r.count(len(r.rest)))
-	r.take(max(0, size/maxExpansion-len(stored)))
-	if r.damaged {
+	method := Compression(r.in.Byte())
+	stored := r.in.Take(r.in.Count(len(r.in.Rest)))
+	r.in.Take(max(0, size/maxExpansion-len(stored)))
+	if r.in.Damaged {
 		return nil
 	}
 	var raw []byte
@@ -74,15 +74,15 @@ func (r *Reader) decompressed(size int) []byte {
 	case None:
 		raw = append(raw, stored...)
 	case S2:
-		if n, bad := s2.DecodedLen(stored); r.require(bad == nil && n == size) {
+		if n, bad := s2.DecodedLen(stored); r.in.Require(bad == nil && n == size) {
 			raw, err = s2.Decode(nil, stored)
 		}
 	case Zstd:
 		raw, err = zstdDecoder().DecodeAll(stored, make([]byte, 0, size))
 	default:
-		r.damaged = true
+		r.in.Damaged = true
 	}
-	if !r.require(err == nil && len(raw) == size) {
+	if !r.in.Require(err == nil && len(raw) == size) {
 		return nil
 	}
 	return raw

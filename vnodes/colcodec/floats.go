@@ -100,19 +100,19 @@ type Floats struct {
 
 // Floats opens the next section.
 func (r *Reader) Floats() *Floats {
-	c, encoding := &Floats{nulls: r.Nulls}, r.byte()
+	c, encoding := &Floats{nulls: r.Nulls}, r.in.Byte()
 	if encoding == floatsRaw {
 		raw := r.decompressed(8 * r.Rows)
 		c.values = packed{step: 1, width: 64, codes: raw}
 		return c
 	}
-	exponent := r.byte()
-	r.require(encoding == floatsScaled && exponent <= maxExponent)
+	exponent := r.in.Byte()
+	r.in.Require(encoding == floatsScaled && exponent <= maxExponent)
 	c.unit, c.values = math.Pow10(int(exponent)), r.ints()
-	n := r.count(r.Rows)
+	n := r.in.Count(r.Rows)
 	c.exceptionRows = r.unpacked(n)
 	c.exceptionBits = r.unpacked(n)
-	r.require(slices.IsSorted(c.exceptionRows))
+	r.in.Require(slices.IsSorted(c.exceptionRows))
 	return c
 }
 

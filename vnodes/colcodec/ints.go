@@ -79,16 +79,16 @@ func (r *Reader) Ints() *Ints {
 }
 
 func (r *Reader) ints() packed {
-	encoding := r.byte()
+	encoding := r.in.Byte()
 	if encoding == intsPacked {
 		return r.packed(r.Rows)
 	}
-	if !r.require(encoding == intsDeltas && r.Rows > 0) {
+	if !r.in.Require(encoding == intsDeltas && r.Rows > 0) {
 		return packed{}
 	}
-	sum := r.varint()
+	sum := r.in.Varint()
 	deltas := r.packed(r.Rows - 1)
-	if r.damaged {
+	if r.in.Damaged {
 		return packed{}
 	}
 	room := intLists.take(r.Rows)

@@ -237,7 +237,7 @@ func (c *Cursor) eachFloat(dst []int64, p Precision) {
 }
 
 func (c *Cursor) rawFloats(dst []int64, p Precision) {
-	r := &Reader{rest: slices.Concat(c.Sized(), make([]byte, padding))}
+	r := &Reader{in: Cursor{Rest: c.Sized()}}
 	raw := r.decompressed(int(p) * len(dst))
 	if !c.Require(r.Close() == nil) {
 		return

@@ -114,24 +114,24 @@ type Texts struct {
 
 // Texts opens the next section.
 func (r *Reader) Texts() *Texts {
-	encoding := r.byte()
+	encoding := r.in.Byte()
 	if encoding == textsPlain {
 		return r.list(r.Rows)
 	}
-	r.require(encoding == textsDictionary)
-	entries := r.count(MaxDictionary + 1)
+	r.in.Require(encoding == textsDictionary)
+	entries := r.in.Count(MaxDictionary + 1)
 	c := r.list(entries)
 	codes := r.packed(r.Rows)
 	var buffer [256]int64
-	for at := 0; at < r.Rows && !r.damaged; at += len(buffer) {
+	for at := 0; at < r.Rows && !r.in.Damaged; at += len(buffer) {
 		part, largest := buffer[:min(len(buffer), r.Rows-at)], uint64(0)
 		read(&codes, part, at)
 		for _, code := range part {
 			largest = max(largest, uint64(code))
 		}
-		r.require(largest < uint64(entries))
+		r.in.Require(largest < uint64(entries))
 	}
-	r.require(entries > 0)
+	r.in.Require(entries > 0)
 	codes.codes = slices.Clone(codes.codes)
 	c.codes = &codes
 	return c
@@ -139,7 +139,7 @@ func (r *Reader) Texts() *Texts {
 
 func (r *Reader) list(n int) *Texts {
 	c, lengths := &Texts{}, r.packed(n)
-	if r.damaged {
+	if r.in.Damaged {
 		return c
 	}
 	c.Offsets = make([]uint32, n+1)
@@ -150,7 +150,7 @@ func (r *Reader) list(n int) *Texts {
 		read(&lengths, part, at)
 		for i, length := range part {
 			if length < 0 || length > MaxTextBytes-total {
-				r.damaged = true
+				r.in.Damaged = true
 				return c
 			}
 			total += length

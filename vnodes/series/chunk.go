@@ -74,7 +74,6 @@ type Chunk struct {
 	Irregular          int   // how many rows are stored as bytes
 	MinTime, MaxTime   int64 // in ticks
 	MinWrite, MaxWrite int64 // of all cells and tombstones
-	Full               bool
 
 	order             order
 	summarised        bool
@@ -121,7 +120,7 @@ func (c *Chunk) Open(b []byte) error {
 		return fmt.Errorf("%w %d of a chunk, this nodedb knows %d", row.ErrVersion, version, chunkVersion)
 	}
 	flags := in.Byte()
-	c.Full, c.summarised = flags&flagFull != 0, flags&flagSummarised != 0
+	c.summarised = flags&flagSummarised != 0
 	c.manySuffixes = flags&flagSuffixes != 0
 	c.order, c.has = order{timeuuid: flags&flagTimeuuid != 0, desc: flags&flagDesc != 0}, 0
 	c.Rows, c.RowBytes = in.Count(MaxRows), in.Count(MaxRowBytes)

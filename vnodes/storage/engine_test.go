@@ -377,9 +377,6 @@ func TestSizes(t *testing.T) {
 			t.Errorf("table %d: all %d, half %d", id, all, half)
 		}
 	}
-	if e.DiskBytes() == 0 {
-		t.Error("DiskBytes is 0")
-	}
 }
 
 // TestReadAllocatesNothingARow compares the allocations of a small and a large page.

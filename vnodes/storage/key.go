@@ -46,11 +46,6 @@ const (
 // terminator ends the escaped partition key.
 var terminator = []byte{0x00, 0x01}
 
-// prefixLen is the room that appendPrefix needs for a partition key.
-func prefixLen(key []byte) int {
-	return fixedBytes + len(key) + bytes.Count(key, terminator[:1]) + len(terminator)
-}
-
 // appendToken appends the first part of the keys of all partitions with one token.
 func appendToken(dst []byte, id row.StorageID, token vnodes.Token) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(id))

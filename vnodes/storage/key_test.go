@@ -104,9 +104,6 @@ func TestKeysSortAsTheirParts(t *testing.T) {
 		if token, key, n := parseKey(nil, ka); token != a.token || !bytes.Equal(key, a.key) || n != len(prefix) {
 			t.Fatalf("%x parses to %d, %x, %d", ka, token, key, n)
 		}
-		if len(prefix) != prefixLen(a.key) {
-			t.Fatalf("prefix of %d bytes, prefixLen gave %d", len(prefix), prefixLen(a.key))
-		}
 		header := append(bytes.Clone(prefix), markerHeader)
 		end := appendPrefixEnd(nil, prefix)
 		if bytes.Compare(header, ka) >= 0 || bytes.Compare(ka, end) >= 0 {

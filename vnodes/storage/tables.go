@@ -495,12 +495,3 @@ func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
 	}
 	return e.db.EstimateDiskUsage(appendRangeBounds(nil, nil, t.id, r))
 }
-
-// DiskBytes is what the whole store takes on disk; 0 once it is closed.
-func (e *Engine) DiskBytes() uint64 {
-	if e.enter() != nil {
-		return 0
-	}
-	defer e.leave()
-	return usageOf(e.db.Metrics()).Total
-}

@@ -71,11 +71,6 @@ func daysInMonth(year int64, month int) int {
 	return 31
 }
 
-// EncodeDate gives a date's value for a day of the calendar; it must lie in -5877641-06-23 to 5881580-07-11.
-func EncodeDate(year int, month time.Month, day int) uint32 {
-	return uint32(DaysOf(int64(year), int(month), day) + DateCenter)
-}
-
 // DateOfTime gives a date's value for the UTC day of a time.
 func DateOfTime(t time.Time) uint32 { return uint32(FloorDiv(t.Unix(), 86400) + DateCenter) }
 

@@ -217,7 +217,7 @@ func TestCalendar(t *testing.T) {
 			t.Fatalf("day %d is %d-%d-%d, want %v", days, year, month, day, want)
 		}
 	}
-	if d := EncodeDate(2013, time.December, 31); DateTime(d) != time.Date(2013, 12, 31, 0, 0, 0, 0, time.UTC) || DateOfTime(DateTime(d)) != d {
+	if d := uint32(DaysOf(2013, 12, 31) + DateCenter); DateTime(d) != time.Date(2013, 12, 31, 0, 0, 0, 0, time.UTC) || DateOfTime(DateTime(d)) != d {
 		t.Errorf("2013-12-31 is %v", DateTime(d))
 	}
 }

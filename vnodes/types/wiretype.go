@@ -1,11 +1,14 @@
 package types
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 )
 
 // An [option] of the binary protocol (CQL spec v4, section 4.2.5.2). A [string] has a length of two bytes.
@@ -63,76 +66,50 @@ func appendShortString(dst []byte, s string) []byte {
 
 // DecodeWireType reads an [option] and gives what follows it.
 func DecodeWireType(b []byte) (t *Type, rest []byte, err error) {
-	r := optionReader{rest: b}
-	if t, err = r.option(0); err != nil {
+	r := optionReader{fields.Reader{Rest: b, Invalid: ErrType}}
+	t, err = r.option(0)
+	if err = cmp.Or(r.Err, err); err != nil {
 		return nil, b, err
 	}
-	return t, r.rest, nil
+	return t, r.Rest, nil
 }
 
-type optionReader struct{ rest []byte }
+// optionReader reads an [option]. If that ends early, Err says so, and comes before any other error.
+type optionReader struct{ fields.Reader }
 
-func (r *optionReader) uint16() (uint16, error) {
-	if len(r.rest) < 2 {
-		return 0, fmt.Errorf("%w: its description on the wire ends early", ErrType)
+func (r *optionReader) uint16() uint16 {
+	if b := r.Take("description on the wire", 2); b != nil {
+		return binary.BigEndian.Uint16(b)
 	}
-	v := binary.BigEndian.Uint16(r.rest)
-	r.rest = r.rest[2:]
-	return v, nil
+	return 0
 }
 
-func (r *optionReader) string() (string, error) {
-	n, err := r.uint16()
-	if err != nil {
-		return "", err
-	}
-	if int(n) > len(r.rest) {
-		return "", fmt.Errorf("%w: its description on the wire ends early", ErrType)
-	}
-	s := string(r.rest[:n])
-	r.rest = r.rest[n:]
-	return s, nil
-}
+func (r *optionReader) string() string { return string(r.Take("name on the wire", int(r.uint16()))) }
 
 func (r *optionReader) option(depth int) (*Type, error) {
 	if depth >= MaxDepth {
 		return nil, fmt.Errorf("%w: its description on the wire is nested deeper than the limit of %d", ErrType, MaxDepth)
 	}
-	id, err := r.uint16()
-	if err != nil {
-		return nil, err
-	}
+	id := r.uint16()
 	if s := Kind(id).scalar(); s != nil && Kind(id) != JSON {
 		return s.typ, nil
 	}
 	t := &Type{Kind: Kind(id)}
 	switch t.Kind {
 	case Custom:
-		class, err := r.string()
-		if err != nil {
-			return nil, err
-		}
-		return ParseClass(class)
+		return ParseClass(r.string())
 	case List, Set:
 		return t, r.elems(t, 1, depth)
 	case Map:
 		return t, r.elems(t, 2, depth)
 	case UDT:
-		if t.Keyspace, err = r.string(); err != nil {
-			return nil, err
-		}
-		if t.Name, err = r.string(); err != nil {
-			return nil, err
-		}
+		t.Keyspace = r.string()
+		t.Name = r.string()
 	case Tuple:
 	default:
 		return nil, fmt.Errorf("%w: %#04x is not a type of the binary protocol", ErrType, id)
 	}
-	n, err := r.uint16()
-	if err != nil {
-		return nil, err
-	}
-	return t, r.elems(t, int(n), depth)
+	return t, r.elems(t, int(r.uint16()), depth)
 }
 
 func (r *optionReader) elems(t *Type, n, depth int) error {
@@ -141,14 +118,10 @@ func (r *optionReader) elems(t *Type, n, depth int) error {
 	}
 	for range n {
 		if t.Kind == UDT {
-			name, err := r.string()
-			if err != nil {
-				return err
-			}
-			t.Fields = append(t.Fields, name)
+			t.Fields = append(t.Fields, r.string())
 		}
 		e, err := r.option(depth + 1)
-		if err != nil {
+		if err = cmp.Or(r.Err, err); err != nil {
 			return err
 		}
 		t.Elems = append(t.Elems, e)

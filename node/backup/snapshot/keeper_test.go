@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -30,9 +29,9 @@ func (c changingRing) Pin() (*metalog.State, func()) {
 func TestASnapshotFlushesAgainIfTheRingChanges(t *testing.T) {
 	fs := disk.Memory()
 	store, openErr := storage.Open(storage.Options{FS: fs, Dir: "/store"})
-	hlc, err := clock.New(clock.Options{})
-	if err = errors.Join(openErr, err); err != nil {
-		t.Fatal(err)
+	hlc := clock.New(clock.Options{})
+	if openErr != nil {
+		t.Fatal(openErr)
 	}
 	defer func() { _ = store.Close() }()
 	var flushed uint64

@@ -55,7 +55,7 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 	if err := tm.OldStores.Pending(); err != nil {
 		return fmt.Errorf("%w to join: %w", errWaiting, err)
 	}
-	steps, err := tm.replacementSteps(st, m)
+	steps, err := tm.replacementSteps(st)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 }
 
 // replacementSteps returns the step that removes the member that this node replaces, if there is one.
-func (tm *Manager) replacementSteps(st *metalog.State, m *metalog.Member) ([]metalog.Step, error) {
+func (tm *Manager) replacementSteps(st *metalog.State) ([]metalog.Step, error) {
 	id, err := tm.replacedHost()
 	if err != nil || id.IsZero() {
 		return nil, err

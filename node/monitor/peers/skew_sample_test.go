@@ -48,10 +48,7 @@ func TestASampleConfirmsTheClockAndOnlyAllMembersOverruleIt(t *testing.T) {
 		for i := range nodes {
 			nodes[i] = vnodes.Node{ID: vnodes.HostID{byte(i + 1)}, DC: "a", Tokens: []vnodes.Token{vnodes.Token(i)}}
 		}
-		own, err := clock.New(clock.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		own := clock.New(clock.Options{})
 		defer own.Close()
 		p := &manyPeers{ring: vnodes.NewRing(1, nodes)}
 		w := NewClockWatcher(slog.New(slog.DiscardHandler))

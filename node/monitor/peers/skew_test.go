@@ -37,10 +37,7 @@ func TestSkewWarningComparesWallClocks(t *testing.T) {
 	const lead = 3 * time.Second
 	for _, c := range []struct{ ceiling, peer time.Duration }{{0, 0}, {lead, 0}, {0, lead}, {0, -lead}, {lead, lead}} {
 		synctest.Test(t, func(t *testing.T) {
-			own, err := clock.New(clock.Options{Ceiling: time.Now().Add(c.ceiling).UnixMicro()})
-			if err != nil {
-				t.Fatal(err)
-			}
+			own := clock.New(clock.Options{Ceiling: time.Now().Add(c.ceiling).UnixMicro()})
 			defer own.Close()
 			var log strings.Builder
 			peer := onePeer{ring: ring, ahead: c.peer}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -118,12 +119,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	const interval = SampleSeconds * time.Second
 	defer func() { r.report(r.closeFile()) }()
 	before := r.o.Read()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(interval - time.Duration(r.o.Now().UnixNano())%interval):
-		}
+	for clock.Sleep(ctx, interval-time.Duration(r.o.Now().UnixNano())%interval) == nil {
 		const early = 100 * time.Millisecond // timers do not run by the wall clock
 		start := r.o.Now().Add(early).Truncate(interval).Unix() - SampleSeconds
 		reading := r.o.Read()
