@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -359,9 +360,7 @@ func (r *Repairer) ClusterRecords(ctx context.Context) (all []Status, unheard []
 		})
 	}
 	each.Wait()
-	for _, rec := range newest {
-		all = append(all, rec)
-	}
+	all = slices.Collect(maps.Values(newest))
 	sortStatuses(all)
 	slices.Sort(unheard)
 	return all, unheard

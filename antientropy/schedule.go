@@ -2,6 +2,7 @@ package antientropy
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
@@ -221,15 +222,7 @@ func (t *task) owned(id vnodes.HostID) bool {
 }
 
 func sameOwners(a, b []*vnodes.Node) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i].ID != b[i].ID {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(a, b, func(x, y *vnodes.Node) bool { return x.ID == y.ID })
 }
 
 // Suspect has the ranges of a node looked at first: it was away, or hints for it were lost. While it is down nothing can be done for it, and it is suspected

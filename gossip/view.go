@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // fact is what is known of another node. The zero fact: nothing.
@@ -75,10 +76,7 @@ func (v *view) change(id vnodes.HostID, f func(*fact) bool) {
 	if x.up != before.up {
 		v.publish(id, x.up)
 	}
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
+	background.Signal(v.wake)
 }
 
 // publish replaces the snapshot that Alive reads. REQUIRES: mu.
@@ -110,12 +108,8 @@ func (v *view) known(id vnodes.HostID) bool {
 func (v *view) takeDirty() []vnodes.HostID {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	ids := make([]vnodes.HostID, 0, len(v.mu.dirty))
-	for id := range v.mu.dirty {
-		ids = append(ids, id)
-	}
+	ids := slices.SortedFunc(maps.Keys(v.mu.dirty), compareIDs)
 	clear(v.mu.dirty)
-	slices.SortFunc(ids, compareIDs)
 	return ids
 }
 

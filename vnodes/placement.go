@@ -18,7 +18,7 @@ type Replicas struct {
 }
 
 // Moving reports whether the range is changing owners.
-func (r *Replicas) Moving() bool { return !sameNodes(r.Old, r.New) }
+func (r *Replicas) Moving() bool { return !SameNodes(r.Old, r.New) }
 
 // All gives every owner: Old and New, each once. Callers must not change it.
 func (r *Replicas) All() []*Node {
@@ -41,8 +41,8 @@ func Includes(nodes []*Node, id HostID) bool {
 	return false
 }
 
-// sameNodes compares as sets; each list holds a node at most once.
-func sameNodes(a, b []*Node) bool {
+// SameNodes compares as sets; each list holds a node at most once.
+func SameNodes(a, b []*Node) bool {
 	if len(a) != len(b) {
 		return false
 	}
@@ -58,7 +58,7 @@ func sameNodes(a, b []*Node) bool {
 }
 
 func union(a, b []*Node) []*Node {
-	if sameNodes(a, b) {
+	if SameNodes(a, b) {
 		return a
 	}
 	all := slices.Clone(a)
@@ -73,7 +73,7 @@ func union(a, b []*Node) []*Node {
 // newReplicas settles what the reader wants to know of one range. Where the owners are the same, Old and New are one
 // list.
 func newReplicas(from, to []*Node) Replicas {
-	if sameNodes(from, to) {
+	if SameNodes(from, to) {
 		return Replicas{Old: from, New: from, all: from}
 	}
 	return Replicas{Old: from, New: to, all: union(from, to)}
@@ -151,7 +151,7 @@ func (p *Placement) joinRuns() {
 
 // sameAs reports whether two ranges have the same owners for every purpose.
 func (r *Replicas) sameAs(other *Replicas) bool {
-	return sameNodes(r.Old, other.Old) && sameNodes(r.New, other.New)
+	return SameNodes(r.Old, other.Old) && SameNodes(r.New, other.New)
 }
 
 // RangeReplicas is one range of a placement and its owners.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -138,11 +139,7 @@ func (p *pair) reportFound(ctx context.Context, found differences, lack lacking)
 	if err != nil {
 		return err
 	}
-	all := make([]*Difference, 0, len(found))
-	for _, f := range found {
-		all = append(all, f)
-	}
-	slices.SortFunc(all, func(a, b *Difference) int {
+	all := slices.SortedFunc(maps.Values(found), func(a, b *Difference) int {
 		return cmp.Or(cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key), bytes.Compare(a.Clustering, b.Clustering))
 	})
 	for _, f := range all {

@@ -97,10 +97,7 @@ func (l *Log) tried(e *entry, err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.trying--
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	background.Signal(l.wake)
 	if e.ended {
 		return nil
 	}

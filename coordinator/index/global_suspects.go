@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -41,10 +42,7 @@ func (n *nominations) add(x *schema.Index, key []byte, at *row.Position) {
 	}
 	if n.suspects == nil {
 		n.suspects = Suspects{}
-		select {
-		case n.first <- struct{}{}:
-		default:
-		}
+		background.Signal(n.first)
 	}
 	if n.suspects[x.Storage] == nil {
 		n.suspects[x.Storage] = map[string]entry{}

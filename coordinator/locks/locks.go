@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -227,14 +228,10 @@ func (s *Service) unregister(o *Owner) {
 	delete(s.owners, o.session.ID)
 }
 
-func (s *Service) sortedOwners() (list []*Owner) {
+func (s *Service) sortedOwners() []*Owner {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, o := range s.owners {
-		list = append(list, o)
-	}
-	slices.SortFunc(list, func(a, b *Owner) int { return a.session.ID.compare(b.session.ID) })
-	return list
+	return slices.SortedFunc(maps.Values(s.owners), func(a, b *Owner) int { return a.session.ID.compare(b.session.ID) })
 }
 
 // Run renews leases and looks for deadlocks, until ctx ends.

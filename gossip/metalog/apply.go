@@ -366,25 +366,13 @@ func mayReplicate(s *State, catalog *schema.Catalog, keyspace string) error {
 	ring := at.withRing().Ring
 	before, after := ring.Place(was.Replication), ring.Place(is.Replication)
 	for _, rr := range before.Ranges() {
-		if !sameOwners(rr.Replicas.All(), after.Replicas(rr.Range.End, nil).All()) {
+		if !vnodes.SameNodes(rr.Replicas.All(), after.Replicas(rr.Range.End, nil).All()) {
 			return fmt.Errorf("%w: the new replication of keyspace %s assigns its data to other replicas, "+
 				"and this release does not stream it to them: drop its %d tables first, "+
 				"or create another keyspace and copy them", schema.ErrInvalid, keyspace, was.Tables.Len())
 		}
 	}
 	return nil
-}
-
-func sameOwners(a, b []*vnodes.Node) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for _, n := range a {
-		if !slices.ContainsFunc(b, func(m *vnodes.Node) bool { return m.ID == n.ID }) {
-			return false
-		}
-	}
-	return true
 }
 
 func isUnknown(err error) bool { return errors.Is(err, ErrUnknown) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // Heard tells that a peer has an epoch; when it is newer, entries are pulled from it in the background. It doesn't
@@ -28,10 +29,7 @@ func (l *Log) Heard(from rpc.Peer, epoch uint64) {
 }
 
 func (l *Log) wakePuller() {
-	select {
-	case l.behind <- struct{}{}:
-	default:
-	}
+	background.Signal(l.behind)
 }
 
 // WaitFor returns when epoch is applied, pulling from peer if needed.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/paxos"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // An epoch's value that some voter accepted may be the decision, or become it in the next round that meets it. Were
@@ -23,10 +24,7 @@ type open struct {
 
 // wakeFinisher has the finisher look whether something is open.
 func (l *Log) wakeFinisher() {
-	select {
-	case l.unfinished <- struct{}{}:
-	default:
-	}
+	background.Signal(l.unfinished)
 }
 
 // leave notes the value that a proposer of this node gave up on.

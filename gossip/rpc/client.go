@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
@@ -118,10 +119,7 @@ func (c *clientConn) enter(call *Call, now, deadline int64) (id uint64, wait boo
 	c.mu.used = now
 	if c.mu.next == 0 || deadline < c.mu.next {
 		c.mu.next = deadline
-		select {
-		case c.kick <- struct{}{}:
-		default:
-		}
+		background.Signal(c.kick)
 	}
 	if !c.mu.ready {
 		q := queued{id: id, call: *call, deadline: deadline}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -266,11 +268,7 @@ func (t *TCP) Close() error {
 func (t *TCP) open() []conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make([]conn, 0, len(t.mu.conns))
-	for c := range t.mu.conns {
-		all = append(all, c)
-	}
-	return all
+	return slices.Collect(maps.Keys(t.mu.conns))
 }
 
 // spawn runs f for a new connection, as a goroutine that Close waits for; false after Close.

@@ -2,6 +2,7 @@ package types
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -189,14 +190,7 @@ func (p *literalParser) identifier(t *Type) (string, error) {
 }
 
 // field finds a user type's field, -1 if there is none.
-func (t *Type) field(name string) int {
-	for i, f := range t.Fields {
-		if f == name {
-			return i
-		}
-	}
-	return -1
-}
+func (t *Type) field(name string) int { return slices.Index(t.Fields, name) }
 
 // assemble makes the value of its parts, checked and canonical.
 func (t *Type) assemble(values [][]byte) ([]byte, error) {

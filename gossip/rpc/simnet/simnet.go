@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // Options of New.
@@ -246,10 +247,7 @@ func (n *Network) schedule(at time.Time, tie uint64, run func()) {
 }
 
 func (n *Network) kick() {
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	background.Signal(n.wake)
 }
 
 // count makes the hashes of equal messages of one instant differ. REQUIRES: mu.
