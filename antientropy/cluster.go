@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/antientropy/stream"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -237,10 +239,8 @@ func (r *Repairer) follow(ctx context.Context, q runRequest, drivers []*vnodes.N
 		if all.Ended {
 			return all, nil
 		}
-		select {
-		case <-ctx.Done():
-			return all, ctx.Err()
-		case <-time.After(nextAsk(time.Since(began), follow)):
+		if err := clock.Sleep(ctx, nextAsk(time.Since(began), follow)); err != nil {
+			return all, err
 		}
 	}
 }
@@ -360,9 +360,7 @@ func (r *Repairer) ClusterRecords(ctx context.Context) (all []Status, unheard []
 		})
 	}
 	each.Wait()
-	for _, rec := range newest {
-		all = append(all, rec)
-	}
+	all = slices.Collect(maps.Values(newest))
 	sortStatuses(all)
 	slices.Sort(unheard)
 	return all, unheard
