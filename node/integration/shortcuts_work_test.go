@@ -29,6 +29,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node"
+	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/cli"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/nodetest/testhost"
@@ -166,7 +167,7 @@ func seesAll(n *node.Node, size int) bool {
 			return false
 		}
 	}
-	isDown := func(m node.RingNode) bool { return m.State != "up" }
+	isDown := func(m api.RingNode) bool { return m.State != "up" }
 	return len(st.Members) == size && !st.Moving() && !slices.ContainsFunc(n.Status().Nodes, isDown)
 }
 
