@@ -48,7 +48,7 @@ func (a *API) status(local bool) api.Status {
 			}
 			if r.Parts != nil {
 				s.Nodes[i].DataBytes = r.Parts.Data + r.Parts.Unflushed
-				s.Nodes[i].LogBytes, s.Nodes[i].HasParts = r.Parts.CommitLog, true
+				s.Nodes[i].LogBytes = r.Parts.CommitLog
 			}
 			s.Nodes[i].LoadBytes, s.Nodes[i].OpenBatches, s.Nodes[i].Open = r.Load, r.Batches, r.Open
 			if (st.Moving() || st.Datacenters.Merging()) && r.Taken != st.RingEpoch {

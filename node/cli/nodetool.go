@@ -59,7 +59,7 @@ func verbs(p Program) []*cli.Command {
 			switchOption("list l", "list the scheduled jobs: none"), switchOption("stop t", "stop the scheduled jobs: none")),
 		verb("flush", keyspaceAndTables, "flush the memtable, which all tables share, to SSTables", post("/v1/flush")),
 		verb("compact", keyspaceAndTables, "free the space of deleted data, and compact SSTables", post("/v1/compact"), compactOptions()...),
-		verb("garbagecollect", keyspaceAndTables, "the same as compact; only warns if the role may not compact", garbageCollect,
+		verb("garbagecollect", keyspaceAndTables, "the same as compact", post("/v1/compact"),
 			valueOption("granularity g", noEffect("deleted cells are always removed")),
 			valueOption("jobs j", noEffect("tables are compacted one by one"))),
 		verb("drain", "", "finish running requests and stop the node", post("/v1/drain")),

@@ -52,16 +52,6 @@ func post(path string) func(*cli.Context, remote.Node) error {
 	}
 }
 
-// garbageCollect succeeds for every role, because nodes also purge by themselves.
-func garbageCollect(c *cli.Context, n remote.Node) error {
-	err := post("/v1/compact")(c, n)
-	if refusal, ok := errors.AsType[*remote.Refusal](err); ok && refusal.Status == http.StatusForbidden {
-		stderr.Printf("Nothing was compacted: %v\nDeleted data is purged automatically; see nodedb tombstones.\n", err)
-		return nil
-	}
-	return err
-}
-
 func tableHistograms(c *cli.Context, n remote.Node) error {
 	var all api.Histograms
 	if err := n.Call(c.Context, http.MethodGet, "/v1/node/histograms"+tablesQuery(qualified(c.Args())), nil, &all); err != nil {

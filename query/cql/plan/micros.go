@@ -167,8 +167,8 @@ func (p *Plan) shownInJSON(x *Expr) *Expr {
 	return &Expr{Op: OpCall, Type: to, Func: f, Args: []*Expr{x}, Name: x.Name}
 }
 
-// storedLiteral returns the text with which the catalog keeps a constant. Release 0.6.0 reads a database's timestamp
-// only as a number.
+// storedLiteral returns the text with which the catalog keeps a constant. A database's timestamp is kept as a number,
+// which means the same instant in every time zone.
 func storedLiteral(text string, t *types.Type, value []byte) string {
 	if t.HasMicros() {
 		return string(t.AppendLiteral(nil, value))

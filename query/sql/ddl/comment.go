@@ -22,7 +22,8 @@ func propertyPlan(keyspace string, changes ...schema.Property) *plan.Plan {
 
 // This file runs COMMENT ON, and keeps comments through ALTER.
 
-// setComment fails only for a table or a column. Earlier releases accepted any other COMMENT, so that gets a warning instead.
+// setComment fails only for a table or a column. Any other COMMENT gets a warning instead, because a dump may
+// comment on an index that was not created.
 func (s *script) setComment(keyspace, name string) error {
 	if s.Object == "table" || s.Object == "column" && s.schema.Catalog.SQLView(keyspace, name) == "" {
 		return s.eachTable(s.commentInTable)

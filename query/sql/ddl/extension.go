@@ -49,7 +49,7 @@ func (s *script) createExtension(keyspace, name string) error {
 		return s.errorf(sqlstate.FeatureNotSupported, "extensions are not supported, except for parts of %s",
 			strings.Join(slices.Sorted(maps.Keys(pgcatalog.Extensions)), ", "))
 	case s.extensionHome(keyspace, name) != nil:
-		s.remark("extension %s already exists, skipping", name) // earlier releases accepted that without IF NOT EXISTS
+		return s.exists(sqlstate.DuplicateObject, "extension", name, "")
 	case k == nil, s.engine.Allow(extensionPlan(k, name, version)) != nil:
 		s.notice("extension %s is built in, but was not added to pg_extension: that requires CREATE on an existing "+
 			"schema", name)

@@ -12,7 +12,7 @@ type Ring struct {
 
 	Self string `json:"self,omitempty" doc:"host id of the node that answers"`
 
-	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand; missing while any runs a release before version 10"`
+	ClusterVersion int `json:"cluster_version,omitempty" doc:"the protocol version that all members understand"`
 
 	UpgradeHeld bool `json:"upgrade_held,omitempty" doc:"the upgrade to the release of the node that answers waits for nodedb upgrade finish"`
 
@@ -20,7 +20,7 @@ type Ring struct {
 
 	Unreplicated []string `json:"unreplicated_keyspaces,omitempty" doc:"user keyspaces with a replication factor of 1, in a cluster of several nodes"`
 
-	Tolerance *Tolerance `json:"fault_tolerance,omitempty"` // missing in releases before 0.7.0
+	Tolerance *Tolerance `json:"fault_tolerance,omitempty"`
 
 	Network
 }
@@ -120,7 +120,6 @@ type RingNode struct {
 
 	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables, plus the uncompressed writes that are not flushed yet"`
 	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse"`
-	HasParts   bool   `json:"has_load_parts,omitempty" doc:"the node has reported data_bytes and commit_log_bytes"`
 	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
 
 	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
