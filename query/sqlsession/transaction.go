@@ -422,7 +422,7 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 			return nil, err
 		}
 	case hasTimestamp(planned): // the buffer would replace the timestamp
-		if err := t.flush(ctx, e, s, p.Level); err != nil {
+		if err := t.flush(ctx, e, p.Level); err != nil {
 			return nil, err
 		}
 		return t.runOutside(ctx, e, s, planned, p)

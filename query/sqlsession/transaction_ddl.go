@@ -111,7 +111,7 @@ func (t *Transaction) defineInDraft(
 		t.beginDraft(e)
 	}
 	if e = t.Engine(e); !inRounds {
-		if err := t.exposeRows(ctx, e, s, planned, p.Level); err != nil {
+		if err := t.exposeRows(ctx, e, planned, p.Level); err != nil {
 			return nil, err
 		}
 	}
@@ -144,9 +144,7 @@ func (t *Transaction) defineInDraft(
 		}
 	}
 	t.noteDefined(planned, altered)
-	if t.draft == nil && discards(planned) {
-		buffer.ForgetDroppedSince(before)
-	} else if !t.marked { // otherwise ROLLBACK TO may bring the tables back
+	if !t.marked { // otherwise ROLLBACK TO may bring the tables back
 		buffer.ForgetDropped()
 	}
 	_, isCQL := planned.Body.(*plan.Change)
@@ -310,7 +308,7 @@ func readsRows(p *plan.Plan) (query, ownTable bool) {
 }
 
 // exposeRows writes the transaction's rows if a schema change has to see them, or refuses the change.
-func (t *Transaction) exposeRows(ctx context.Context, e Engine, s *Session, planned *plan.Plan, level consistency.Level) error {
+func (t *Transaction) exposeRows(ctx context.Context, e Engine, planned *plan.Plan, level consistency.Level) error {
 	if t.buffer == nil {
 		return nil
 	}
@@ -323,7 +321,7 @@ func (t *Transaction) exposeRows(ctx context.Context, e Engine, s *Session, plan
 	case !ownTable && (!query || !t.buffer.Pending()):
 		return nil
 	case !t.Block:
-		return t.flush(ctx, e, s, level)
+		return t.flush(ctx, e, level)
 	}
 	if spilled, err := t.buffer.Spill(ctx, level); spilled || err != nil {
 		return err
@@ -332,7 +330,7 @@ func (t *Transaction) exposeRows(ctx context.Context, e Engine, s *Session, plan
 }
 
 // flush commits the rows of a transaction that did not begin with BEGIN. The rest of it goes on.
-func (t *Transaction) flush(ctx context.Context, e Engine, s *Session, level consistency.Level) error {
+func (t *Transaction) flush(ctx context.Context, e Engine, level consistency.Level) error {
 	if t.buffer == nil {
 		return nil
 	}
@@ -433,7 +431,7 @@ func (t *Transaction) runBesideDraft(
 			}
 			t.buffer.RollBackTo(savepoint)
 		}
-		if err := t.flush(ctx, e, s, p.Level); err != nil {
+		if err := t.flush(ctx, e, p.Level); err != nil {
 			return nil, err
 		}
 		if p.Buffer = nil; t.draft == nil { // it was large

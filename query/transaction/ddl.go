@@ -92,15 +92,6 @@ func (b *Buffer) ForgetDropped() {
 	})
 }
 
-// ForgetDroppedSince forgets the tables that a statement has dropped or truncated at once, in a cluster without drafts.
-func (b *Buffer) ForgetDroppedSince(before *schema.Catalog) {
-	b.forget(func(id row.StorageID) bool {
-		_, existed := before.TableByStorage(id)
-		_, exists := b.Schema.current(id)
-		return existed && !exists
-	})
-}
-
 // forgetDroppedClaims forgets the claims of the unique indexes that other sessions have dropped, and reports whether
 // there were any. A SERIALIZABLE transaction may have looked rows up by them, so for that they stay a conflict.
 func (b *Buffer) forgetDroppedClaims() (found bool) {
