@@ -86,7 +86,7 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 		return 0
 	})
 	o := query.Options{
-		ReleaseVersion: cassandraRelease, Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
+		Exec: exec.Options{Now: n.Host.Wall, UUID: n.Host.NewID, Guardrails: &n.Config.Guardrails,
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords,
 			CertificateRoles: n.Config.CertificateRoles},
 		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly, Scheduler: n.jobs.Scheduler(),

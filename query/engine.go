@@ -67,7 +67,6 @@ type Prepared struct {
 	Markers      []ColumnSpec
 	PartitionKey []uint16     // marker indexes that make up the routing key, when all are markers
 	Columns      []ColumnSpec // of the result; nil when there are no rows
-	ResultID     [16]byte     // v5 result_metadata_id
 
 	untyped *plan.Plan // see ifUntyped
 }
@@ -126,7 +125,6 @@ type Auditor interface {
 type Options struct {
 	MaxPrepared     int    // statements kept, the least recently used go first; default 10,000
 	MaxPreparedCost int64  // bytes of memory that those are taken to cost together (costOf), by the same rule; default 256 MiB
-	ReleaseVersion  string // system.local release_version, what drivers see (e.g. 5.0.0; must parse as a Cassandra version)
 	Release         string // nodedb's own version
 	Exec            exec.Options
 	Audit           Auditor              // nil: nobody hears
@@ -314,18 +312,7 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 }
 
 func describePrepared(id [16]byte, p *plan.Plan) *Prepared {
-	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns, ResultID: resultID(p.Columns),
-		untyped: ifUntyped(p)}
-}
-
-// resultID is a hash of a result's metadata: it changes when the columns do.
-func resultID(columns []ColumnSpec) [16]byte {
-	var b []byte
-	for _, c := range columns {
-		b = append(append(append(append(b, c.Keyspace...), 0), c.Table...), 0)
-		b = append(append(append(append(b, c.Name...), 0), c.Type.String()...), 0)
-	}
-	return md5.Sum(b)
+	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns, untyped: ifUntyped(p)}
 }
 
 // Panicked is the error of a started statement whose end panicked.

@@ -73,7 +73,7 @@ func TestPreparedFollowsItsTable(t *testing.T) {
 	must(t, e, s, "ALTER TABLE t ADD w int")
 	columns(4)
 	now, err := e.Describe(p.ID)
-	if err != nil || now.ResultID == p.ResultID || now.ID != p.ID {
+	if err != nil || len(now.Columns) != len(p.Columns)+1 || now.ID != p.ID {
 		t.Errorf("described as %+v, %v: the result's metadata changed", now, err)
 	}
 	must(t, e, s, "DROP TABLE t")

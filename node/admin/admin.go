@@ -44,9 +44,6 @@ import (
 // ErrStarting is what /readyz reports until the node answers requests, and again while it drains.
 var ErrStarting = errors.New("the node is starting or draining")
 
-// ErrNoContact is what /readyz reports while the node runs, but too many of the others are down or out of reach.
-var ErrNoContact = peers.ErrNoContact
-
 // ErrDrained reports that an operator has asked this node to stop.
 var ErrDrained = errors.New("this node was asked to drain and stop")
 

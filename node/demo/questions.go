@@ -27,10 +27,9 @@ type flight struct {
 
 // facts is the data set in memory, as the CSV has it.
 type facts struct {
-	flights  []flight
-	weather  map[string][]hour // by origin
-	planes   map[string]string // tailnum → model
-	airlines int
+	flights []flight
+	weather map[string][]hour // by origin
+	planes  map[string]string // tailnum → model
 }
 
 type hour struct {
@@ -75,13 +74,9 @@ func readFacts(files fs.FS) (*facts, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = records(files, "planes.csv", func(field func(string) string) {
+	return f, records(files, "planes.csv", func(field func(string) string) {
 		f.planes[strings.Clone(field("tailnum"))] = strings.Clone(field("model"))
 	})
-	if err != nil {
-		return nil, err
-	}
-	return f, records(files, "airlines.csv", func(func(string) string) { f.airlines++ })
 }
 
 // where counts and collects the flights that a predicate takes, in key order (sched_dep_time, carrier, flight).

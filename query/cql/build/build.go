@@ -120,9 +120,6 @@ func Call(name string, args ...cql.Expr) cql.Expr {
 	return &cql.Call{Name: cql.Name{Name: name}, Args: args}
 }
 
-// Token selects the token of a table's row.
-func Token(t *schema.Table) cql.Expr { return Call("token", each(Names(t.PartitionKey), Column)...) }
-
 // Int is an integer constant.
 func Int(n int64) cql.Expr { return &cql.Constant{Type: cql.Integer, Text: strconv.FormatInt(n, 10)} }
 

@@ -190,7 +190,6 @@ type common struct {
 	draft   Draft   // nil: schema changes take effect at once
 	system  map[string]*schema.Keyspace
 	sources plan.Sources
-	release string
 	traces  *trace.Recorder // nil: none are kept
 	rooms   *rooms
 	bulk    chan struct{} // has a value for each round of a bulk write
@@ -216,14 +215,13 @@ type reused struct {
 
 // Options of New.
 type Options struct {
-	Guardrails     *guardrails.Settings // required
-	Now            func() time.Time     // default time.Now: what now() and currentTimestamp() show
-	UUID           func() [16]byte      // random ids; default crypto/rand
-	ReleaseVersion string
-	Authorizes     bool         // permissions count
-	Passwords      Passwords    // nil: no role gets one
-	Memory         *budget.Pool // of all requests; nil: they have no limit
-	ReadCDC        CDCReader    // nil: CDC tables can't be read
+	Guardrails *guardrails.Settings // required
+	Now        func() time.Time     // default time.Now: what now() and currentTimestamp() show
+	UUID       func() [16]byte      // random ids; default crypto/rand
+	Authorizes bool                 // permissions count
+	Passwords  Passwords            // nil: no role gets one
+	Memory     *budget.Pool         // of all requests; nil: they have no limit
+	ReadCDC    CDCReader            // nil: CDC tables can't be read
 
 	// Temporary creates a file in which a bulk write sorts its rows. nil: it sorts only in memory.
 	Temporary func() (sorter.File, error)
@@ -247,7 +245,7 @@ func New(c Cluster, o Options) *Executor {
 	}
 	x := &Executor{cluster: c, passwords: o.Passwords, readCDC: o.ReadCDC}
 	x.common = &common{
-		node: c, system: systables.Keyspaces(), release: o.ReleaseVersion, memory: o.Memory, temporary: o.Temporary, rooms: new(rooms),
+		node: c, system: systables.Keyspaces(), memory: o.Memory, temporary: o.Temporary, rooms: new(rooms),
 		reused: new(reused), authorizes: o.Authorizes, compileFormula: o.CompileFormula, certificateRoles: o.CertificateRoles,
 		sources: plan.Sources{Now: o.Now, UUID: o.UUID, Timeuuid: generator.Next, Log: new(plan.LogCounter)},
 	}

@@ -60,7 +60,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 	case *cql.ListLiteral, *cql.SetLiteral, *cql.MapLiteral, *cql.TupleLiteral, *cql.UDTLiteral:
 		return c.literal(e, want, name)
 	}
-	x, err := c.computed(e, want, name)
+	x, err := c.computed(e, want)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 }
 
 // computed compiles what has a type of its own. want is a hint only.
-func (c *compiler) computed(e cql.Expr, want *types.Type, name string) (*Expr, error) {
+func (c *compiler) computed(e cql.Expr, want *types.Type) (*Expr, error) {
 	switch e := e.(type) {
 	case *cql.Call:
 		return c.call(e, want)

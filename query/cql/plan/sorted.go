@@ -293,13 +293,11 @@ func (s *Sorted) termAt(room, key, clustering []byte, v row.View, now int64) []b
 	return term
 }
 
-// TermOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression. It has no
-// memory limit, so that all replicas agree: the write, or CREATE INDEX, has evaluated the expressions within its own.
-func (s *Sorted) TermOf(r *Row) (term []byte, failed error) { return s.termOf(nil, r) }
-
 // usualTerm is the room that a term begins with, in bytes.
 const usualTerm = 32
 
+// termOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression. It has no
+// memory limit, so that all replicas agree: the write, or CREATE INDEX, has evaluated the expressions within its own.
 func (s *Sorted) termOf(room []byte, r *Row) (term []byte, failed error) {
 	if s.where != nil {
 		if holds, err := s.where.Eval(new(*r), noSources, nil); err != nil || len(holds) == 0 || holds[0] == 0 {

@@ -289,10 +289,7 @@ func (a *analysis) clustering() error {
 	w, position := a.w, 0
 	used := map[*Relation]bool{}
 	for position < len(w.Table.Clustering) {
-		r, err := a.restriction(position)
-		if err != nil {
-			return err
-		}
+		r := a.restriction(position)
 		if r == nil {
 			break
 		}
@@ -309,7 +306,7 @@ func (a *analysis) clustering() error {
 }
 
 // restriction gathers what begins at a clustering position; nil when nothing does.
-func (a *analysis) restriction(position int) (*Restriction, error) {
+func (a *analysis) restriction(position int) *Restriction {
 	col := a.w.Table.Clustering[position]
 	r := &Restriction{From: position}
 	r.Relations = append(r.Relations, a.byColumn[col]...)
@@ -320,14 +317,14 @@ func (a *analysis) restriction(position int) (*Restriction, error) {
 		r.Relations = append(r.Relations, t)
 	}
 	if len(r.Relations) == 0 {
-		return nil, nil
+		return nil
 	}
 	for _, rel := range r.Relations {
 		if len(rel.Columns) > len(r.Columns) {
 			r.Columns = rel.Columns
 		}
 	}
-	return r, nil
+	return r
 }
 
 // leftover makes filters of the clustering relations that the key's order doesn't serve.

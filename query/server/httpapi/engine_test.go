@@ -96,7 +96,7 @@ func realServer(t *testing.T) *Server {
 	n := &oneReplica{store: store}
 	n.catalog.Store(schema.Empty())
 	dir := t.TempDir()
-	engine := query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}})
+	engine := query.NewEngine(n, query.Options{Exec: exec.Options{Guardrails: &config.Default().Guardrails}})
 	return New(Options{Engine: engine, Loader: upload.Loader{Engine: engine}, Catalog: n.Catalog,
 		Spool: func() (formats.SpoolFile, error) { return os.CreateTemp(dir, "") }, Logger: slog.New(slog.DiscardHandler)})
 }

@@ -131,7 +131,7 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 func startReal(t testing.TB, address string) (*oneReplica, string) {
 	address = loopback.Or(address)
 	n := newOneReplica(t, address)
-	s, addr := startOn(t, Options{Engine: query.NewEngine(n, query.Options{ReleaseVersion: "4.0.11", Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Traces: n.traces}, address+":0")
+	s, addr := startOn(t, Options{Engine: query.NewEngine(n, query.Options{Exec: exec.Options{Guardrails: &config.Default().Guardrails}}), Traces: n.traces}, address+":0")
 	n.server.Store(s)
 	return n, addr
 }

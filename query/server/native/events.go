@@ -29,7 +29,6 @@ type TopologyChange string
 const (
 	NewNode     TopologyChange = "NEW_NODE"
 	RemovedNode TopologyChange = "REMOVED_NODE"
-	MovedNode   TopologyChange = "MOVED_NODE"
 )
 
 // NotifyTopology tells registered clients that a node joined, left or moved.

@@ -4,7 +4,6 @@ import "strings"
 
 // SystemTime says that tables are read as they were at a time, or that the versions of their rows are read.
 type SystemTime struct {
-	At       int
 	Versions bool
 	From, To *Expr // only To without Versions; neither for ALL
 }
@@ -13,12 +12,11 @@ func (p *parser) isAsOfSystemTime() bool { return p.is("as", "of", "system", "ti
 
 // asOfSystemTime reads the clause that follows the tables of FROM, if it comes.
 func (p *parser) asOfSystemTime() *SystemTime {
-	at := p.token.at
 	if !p.accept("as", "of", "system", "time") {
 		return nil
 	}
 	p.evident = true
-	s := &SystemTime{At: at, To: p.above(levelMembership)}
+	s := &SystemTime{To: p.above(levelMembership)}
 	if p.is(",") || p.isJoin() || p.is("on") {
 		p.failf("AS OF SYSTEM TIME follows the last table of FROM, and applies to all of them; " +
 			"for one table, write FOR SYSTEM_TIME AS OF after its name")
@@ -56,7 +54,7 @@ func (p *parser) forSystemTime(f *From) {
 	if p.evident = true; f.Name == "" || f.Calls != nil || f.Time != nil {
 		p.failf("FOR SYSTEM_TIME can be applied only to a table or a view, and only once")
 	}
-	f.Time = &SystemTime{At: p.token.at, Versions: true}
+	f.Time = &SystemTime{Versions: true}
 	switch p.expect("for", "system_time"); {
 	case p.accept("as", "of"):
 		f.Time.Versions, f.Time.To = false, p.above(levelMembership)
