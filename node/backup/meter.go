@@ -8,6 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
@@ -38,10 +39,7 @@ func (m *meter) begin(doing string, all int64) {
 // pass counts bytes, and waits until they are within the rate.
 func (m *meter) pass(ctx context.Context, n int) error {
 	if wait := m.count(int64(n)); wait > 10*time.Millisecond {
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		_ = clock.Sleep(ctx, wait) // the cause says more
 	}
 	return context.Cause(ctx)
 }

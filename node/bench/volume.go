@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -277,22 +278,12 @@ func askRow(ctx context.Context, addr string) error {
 
 // idle watches the node while nothing is asked of it.
 func (s *ownSystem) idle(ctx context.Context, o *VolumeOptions) (i Idle, err error) {
-	wait := func(d time.Duration) error {
-		t := time.NewTimer(d)
-		defer t.Stop()
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-t.C:
-			return nil
-		}
-	}
-	if err := wait(o.Quiet); err != nil {
+	if err := clock.Sleep(ctx, o.Quiet); err != nil {
 		return i, err
 	}
 	m := meter{pids: []int{s.cluster.Nodes[0].Pid()}}
 	begun, before := time.Now(), m.read()
-	err = wait(o.Idle)
+	err = clock.Sleep(ctx, o.Idle)
 	i.Seconds = time.Since(begun).Seconds()
 	i.CPU, i.RSS = m.read().since(before).server.Seconds()/i.Seconds, m.resident()
 	return i, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/locks"
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -619,9 +620,7 @@ func (t *Transaction) persist(ctx context.Context, e Engine, try func() error) e
 		if t.buffer.Large() && (!t.draft.HasOnlyRows() || t.draft.DiscardRows(ctx) != nil) {
 			break
 		}
-		select {
-		case <-time.After(rand.N(min(maxRetryPause, time.Millisecond<<min(attempt, 16)))):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, rand.N(min(maxRetryPause, time.Millisecond<<min(attempt, 16)))) != nil {
 			return err
 		}
 		failed := t.buffer

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
 
@@ -162,10 +163,8 @@ func FollowDatacenters(
 		} else if time.Since(heard) > followPatience {
 			return fmt.Errorf("lost contact with the node; the other nodes go on, see nodedb status: %w", err)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, followEvery) != nil {
 			return errors.New("stopped waiting; the nodes go on in the background, see nodedb status")
-		case <-time.After(followEvery):
 		}
 	}
 }

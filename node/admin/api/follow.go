@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
 
@@ -63,10 +64,8 @@ func FollowMove(ctx context.Context, s *Status, member string, w io.Writer, term
 			}
 			_, _ = fmt.Fprint(w, line)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, followEvery) != nil {
 			return fmt.Errorf("stopped waiting; streaming continues in the background, see nodedb status")
-		case <-time.After(followEvery):
 		}
 		if err := askAny(s, member, ask); err == nil {
 			heard = time.Now()

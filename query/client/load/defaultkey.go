@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
@@ -186,9 +186,7 @@ func (l *loader) fetchDefaults(ctx context.Context, count int, markers []int) ([
 		}
 		l.key.conn = nil
 		l.sender.retries.Add(1)
-		select {
-		case <-time.After(backoffAfter(attempt)):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoffAfter(attempt)) != nil {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -192,9 +193,7 @@ func (s *sender) write(ctx context.Context, j *job, rows []*row) error {
 		j.repeated = true
 		s.retries.Add(1)
 		backoff := backoffAfter(attempt)
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff/2+1)):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoff/2+rand.N(backoff/2+1)) != nil {
 			return err
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -63,9 +63,7 @@ func (c *setupConn) do(ctx context.Context, idempotent bool, request func() erro
 			return err
 		}
 		_ = c.Close() // it is of no more use
-		select {
-		case <-time.After(backoffAfter(attempt)):
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoffAfter(attempt)) != nil {
 			return context.Cause(ctx)
 		}
 		if conn, addr, err := dialFirst(ctx, c.o); err == nil {

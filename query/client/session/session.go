@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -257,10 +258,8 @@ func (s *Session) do(ctx context.Context, once bool, request func(*node, *wire.C
 			}
 		}
 		backoff := min(firstBackoff<<attempt, lastBackoff)
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, backoff/2+rand.N(backoff/2+1)) != nil {
 			return nil, context.Cause(ctx)
-		case <-time.After(backoff/2 + rand.N(backoff/2+1)):
 		}
 	}
 	return nil, fmt.Errorf("after %d attempts: %w", attempts, last)

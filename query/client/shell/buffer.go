@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
@@ -125,10 +126,7 @@ func (b *queryBuffer) watch(ctx context.Context, args []string) error {
 		if err := cmp.Or(b.send(ctx, ""), s.out.Flush()); err != nil || runs == count || s.quit {
 			return err
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-		}
+		_ = clock.Sleep(ctx, interval) // the loop ends with ctx
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -65,10 +66,8 @@ func (s *shell) awaitTrace(ctx context.Context, session string) ([]wire.Column, 
 		if len(rows) == 1 && text(columns, rows[0], "duration") != "" {
 			return columns, rows[0], nil
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, traceEvery) != nil {
 			return nil, nil, fmt.Errorf("trace %s was not available within %v: run SHOW SESSION %s to try again", session, traceWait, session)
-		case <-time.After(traceEvery):
 		}
 	}
 }

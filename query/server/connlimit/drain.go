@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/nodedb/nodedb/gossip/clock"
 )
 
 // Dismissed is the message for a request that Begin has refused.
@@ -35,10 +37,8 @@ func (l *Limit) End(c net.Conn) {
 // Dismiss refuses requests for data until Resume, and returns once the running ones have ended, or ctx has.
 func (l *Limit) Dismiss(ctx context.Context) error {
 	for len(l.refuseWork()) > 0 {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(drainPoll):
+		if err := clock.Sleep(ctx, drainPoll); err != nil {
+			return err
 		}
 	}
 	return nil
