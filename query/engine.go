@@ -55,6 +55,15 @@ const (
 // ColumnSpec describes a result column or a bind marker.
 type ColumnSpec = plan.ColumnSpec
 
+// WireColumns describes columns as the CQL protocol does.
+func WireColumns(specs []ColumnSpec) []wire.Column {
+	columns := make([]wire.Column, len(specs))
+	for i, s := range specs {
+		columns[i] = wire.Column{Keyspace: s.Keyspace, Table: s.Table, Name: s.Name, Type: s.Type}
+	}
+	return columns
+}
+
 // Result of a statement: see exec.Result.
 type Result = exec.Result
 

@@ -19,7 +19,7 @@ type cuts map[string]int
 // require records the cuts without which a table cannot be created, and reports whether there are any.
 func (c cuts) require(t *schema.Table) (some bool) {
 	for _, column := range t.Columns {
-		if column.Kind < schema.Static && hasDuration(column.Type) {
+		if column.Kind < schema.Static && column.Type.Contains(types.Duration) {
 			some = c.cutDurations(column.Type) || some
 		}
 		if column.Type.Kind == types.UDT && column.Type.IsMultiCell() {
@@ -51,10 +51,6 @@ func (c cuts) cutDurations(t *types.Type) bool {
 		break
 	}
 	return t.Kind != types.Duration
-}
-
-func hasDuration(t *types.Type) bool {
-	return t.Kind == types.Duration || slices.ContainsFunc(t.Elems, hasDuration)
 }
 
 func firstFields(t *types.Type, n int) *types.Type {

@@ -51,7 +51,7 @@ func (s *Scan) SeriesRead(x *eval.Run, need eval.Set) *SeriesRead {
 		switch {
 		case read.Tag != "":
 			c, ofKey = nil, ofKey.Or(index)
-		case read.Computed || c == nil || hasDocuments(c.Type):
+		case read.Computed || c == nil || c.Type.HasJSON():
 			return nil
 		case c.Kind == schema.PartitionKey:
 			ofKey = ofKey.Or(index)
@@ -79,10 +79,6 @@ func (s *Scan) SeriesRead(x *eval.Run, need eval.Set) *SeriesRead {
 func isPlainKey(t *types.Type) bool {
 	return eval.ClassOf(t) == eval.Ints || t.IsText() ||
 		slices.Contains([]types.Kind{types.Blob, types.UUID, types.Timeuuid, types.Inet}, t.Kind)
-}
-
-func hasDocuments(t *types.Type) bool {
-	return t.Kind == types.JSON || slices.ContainsFunc(t.Elems, hasDocuments)
 }
 
 // narrow reports whether a condition compares the time with a constant. First and Last then say the same.

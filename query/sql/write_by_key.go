@@ -86,7 +86,7 @@ func (b *writeBinder) isPlainRange(conditions []keyedValue) bool {
 
 // hasSeveralForms reports whether equal values of a key column can have different bytes.
 func hasSeveralForms(c *schema.Column) bool {
-	return hasKind(c.Type, types.Decimal, types.Float, types.Double)
+	return c.Type.Contains(types.Decimal, types.Float, types.Double)
 }
 
 // keyedValue is an expression without columns, and the column that it is assigned to or compared with.
@@ -221,12 +221,7 @@ func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 		rounded := t.Kind == types.Float && float64(float32(n)) != n && dialect.StrictWrites.On(b.t)
 		return err == nil && n != 0 && !rounded
 	}
-	return !hasKind(t, types.Float, types.Double) && (v.column.Kind == schema.Clustering || !hasKind(t, types.Decimal))
-}
-
-// hasKind reports whether a type, or one inside it, is of one of some kinds.
-func hasKind(t *types.Type, kinds ...types.Kind) bool {
-	return slices.Contains(kinds, t.Kind) || slices.ContainsFunc(t.Elems, func(e *types.Type) bool { return hasKind(e, kinds...) })
+	return !t.Contains(types.Float, types.Double) && (v.column.Kind == schema.Clustering || !t.Contains(types.Decimal))
 }
 
 // DeletesReorderedRange reports whether a write has a range of keys that are not stored in SQL's order.

@@ -77,17 +77,9 @@ func (c *engineConn) Query(ctx context.Context, cql string, p *wire.Params) (*wi
 func responseOf(res *query.Result) wire.Response {
 	r := wire.Response{Header: wire.Header{Op: wire.OpResult, Version: wire.V4}}
 	if res != nil && res.Kind == query.ResultRows {
-		r.Body = wire.EncodeMetadata(columnsOf(res.Columns), wire.V4).AppendRows(nil, wire.RowsOptions{}, res.RowCount, res.Rows)
+		r.Body = wire.EncodeMetadata(query.WireColumns(res.Columns), wire.V4).AppendRows(nil, wire.RowsOptions{}, res.RowCount, res.Rows)
 	}
 	return r
-}
-
-func columnsOf(specs []query.ColumnSpec) []wire.Column {
-	columns := make([]wire.Column, len(specs))
-	for i, c := range specs {
-		columns[i] = wire.Column{Keyspace: c.Keyspace, Table: c.Table, Name: c.Name, Type: c.Type}
-	}
-	return columns
 }
 
 // Prepare implements load.Conn.
@@ -96,7 +88,7 @@ func (c *engineConn) Prepare(ctx context.Context, cql string) (*wire.Prepared, e
 	if err != nil {
 		return nil, err
 	}
-	return &wire.Prepared{ID: p.ID[:], Markers: columnsOf(p.Markers)}, nil
+	return &wire.Prepared{ID: p.ID[:], Markers: query.WireColumns(p.Markers)}, nil
 }
 
 // Done implements load.Conn.

@@ -251,7 +251,7 @@ func (t *Type) build(values [][]byte) []byte {
 // LooseKeys gives the order of a set's elements or a map's keys where equal ones may differ in their bytes: user types before and after ALTER TYPE … ADD, numbers with more zeros.
 // nil: they can't.
 func (t *Type) LooseKeys() func(a, b []byte) int {
-	if (t.Kind == Set || t.Kind == Map) && slices.ContainsFunc([]Kind{UDT, Decimal, Varint}, t.Elems[0].contains) {
+	if (t.Kind == Set || t.Kind == Map) && t.Elems[0].Contains(UDT, Decimal, Varint) {
 		return t.Elems[0].Compare
 	}
 	return nil

@@ -12,7 +12,7 @@ var JSONType = &Type{Kind: JSON}
 var jsonScalar = scalar{typ: JSONType, name: "json", class: "UTF8Type", quoted: true}
 
 // HasJSON reports whether the type is or contains json.
-func (t *Type) HasJSON() bool { return t.contains(JSON) }
+func (t *Type) HasJSON() bool { return t.Contains(JSON) }
 
 // AppendForDriver appends a valid value that is not null with text in place of documents.
 func (t *Type) AppendForDriver(dst, value []byte) []byte {

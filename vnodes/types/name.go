@@ -2,6 +2,7 @@ package types
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -252,7 +253,7 @@ func (p *nameParser) check(t *Type) error {
 			return p.errorf("%s inside a collection must be frozen: write frozen<%s>", e, e)
 		}
 	}
-	if (t.Kind == Set || t.Kind == Map) && t.Elems[0].contains(Duration) {
+	if (t.Kind == Set || t.Kind == Map) && t.Elems[0].Contains(Duration) {
 		return p.errorf("durations have no order, so they cannot be set elements or map keys")
 	}
 	if t.Kind == Vector {
@@ -261,13 +262,13 @@ func (p *nameParser) check(t *Type) error {
 	return nil
 }
 
-// contains says whether the kind is t's or that of a type inside it.
-func (t *Type) contains(k Kind) bool {
-	if t.Kind == k {
+// Contains reports whether t, or a type inside it, is of one of some kinds.
+func (t *Type) Contains(kinds ...Kind) bool {
+	if slices.Contains(kinds, t.Kind) {
 		return true
 	}
 	for _, e := range t.Elems {
-		if e.contains(k) {
+		if e.Contains(kinds...) {
 			return true
 		}
 	}

@@ -68,6 +68,11 @@ func boundTimeuuid(ms int64, ticks uint64, low uint64) (u [16]byte, err error) {
 	return timeuuid(uint64(ms*10_000+gregorian)+ticks, low), nil
 }
 
+// TimeuuidAt returns the timeuuid of a time, which counts 100 ns since 1970. low is its last eight bytes.
+func TimeuuidAt(ticks int64, low uint64) [16]byte {
+	return timeuuid(uint64(ticks+gregorian)&0x0FFFFFFFFFFFFFFF, low)
+}
+
 func timeuuid(ticks, low uint64) (u [16]byte) {
 	putTimeuuidOrder(u[:], ticks|1<<60)
 	binary.BigEndian.PutUint64(u[8:], low)

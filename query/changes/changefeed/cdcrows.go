@@ -188,10 +188,6 @@ func listKey(path []byte) []byte {
 
 // timeuuid returns one that sorts by a time in microseconds, and then by a number of 62 bits.
 func timeuuid(micros int64, number uint64) []byte {
-	const gregorian = 0x01B21DD213814000 // 1970 in units of 100 ns since 1582
-	ticks := uint64(micros*10 + gregorian)
-	id := binary.BigEndian.AppendUint32(make([]byte, 0, 16), uint32(ticks))
-	id = binary.BigEndian.AppendUint16(id, uint16(ticks>>32))
-	id = binary.BigEndian.AppendUint16(id, uint16(ticks>>48)&0x0FFF|0x1000)
-	return binary.BigEndian.AppendUint64(id, number^0x8080808080808080) // these bytes are compared as signed numbers
+	id := types.TimeuuidAt(micros*10, number^0x8080808080808080) // these bytes are compared as signed numbers
+	return id[:]
 }

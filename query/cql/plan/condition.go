@@ -126,7 +126,7 @@ func (c *compiler) condition(r *cql.Relation) (*Condition, error) {
 		}
 		x.of, name = col.Type.Elems[x.Field], r.Field.Name
 	}
-	if r.Op != cql.Eq && r.Op != cql.NotEq && r.Op != cql.In && hasDuration(x.of) {
+	if r.Op != cql.Eq && r.Op != cql.NotEq && r.Op != cql.In && x.of.Contains(types.Duration) {
 		return nil, at(r, "Slice conditions ( %s ) are not supported on durations", r.Op)
 	}
 	return x, c.against(r, x, name)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -160,7 +159,7 @@ func CheckDefault(col *schema.Column, term string) (string, error) {
 		return "", fmt.Errorf("the DEFAULT of column %s may have at most %d bytes", col.Name, schema.MaxDeclarationBytes)
 	case col.Kind == schema.Static:
 		return "", fmt.Errorf("static column %s cannot have a DEFAULT", col.Name)
-	case col.Type.Kind == types.Counter || hasUserType(col.Type):
+	case col.Type.Kind == types.Counter || col.Type.Contains(types.UDT):
 		return "", fmt.Errorf("column %s of type %s cannot have a DEFAULT", col.Name, col.Type)
 	}
 	with := *col
@@ -174,10 +173,6 @@ func CheckDefault(col *schema.Column, term string) (string, error) {
 		_, err = col.Fit(x.Value)
 	}
 	return term, FitError(err)
-}
-
-func hasUserType(t *types.Type) bool {
-	return t.Kind == types.UDT || slices.ContainsFunc(t.Elems, hasUserType)
 }
 
 // refuseAddedDefault keeps CQL's ALTER TABLE … ADD from promising a default that the existing rows would not have.

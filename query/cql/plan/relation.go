@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -113,15 +112,10 @@ func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 	if col.Type.IsMultiCell() {
 		return at(r, "Collection column '%s' (%s) cannot be restricted by a '%s' relation", col.Name, col.Type, r.Op)
 	}
-	if r.Op >= cql.Less && r.Op <= cql.GreaterEq && hasDuration(col.Type) {
+	if r.Op >= cql.Less && r.Op <= cql.GreaterEq && col.Type.Contains(types.Duration) {
 		return at(r, "Slice restrictions are not supported on %s", schema.Unordered(col.Type))
 	}
 	return c.operand(r, rel, col.Type, col.Name)
-}
-
-// hasDuration reports a type that is or holds a duration: values of it have no order.
-func hasDuration(t *types.Type) bool {
-	return t.Kind == types.Duration || slices.ContainsFunc(t.Elems, hasDuration)
 }
 
 // operand compiles the right side of a relation on one value of type t.

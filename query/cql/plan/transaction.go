@@ -340,7 +340,7 @@ func (c *compiler) compared(p *cql.Predicate, x *Predicate) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.Op != cql.Eq && p.Op != cql.NotEq && hasDuration(x.left.Type) {
+	if p.Op != cql.Eq && p.Op != cql.NotEq && x.left.Type.Contains(types.Duration) {
 		return at(p, "Slice conditions ( %s ) are not supported on durations", p.Op)
 	}
 	x.values = []*Expr{right}

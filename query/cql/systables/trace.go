@@ -1,12 +1,12 @@
 package systables
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // Tracer is a Source that has a recorder: its traces are what system_traces shows.
@@ -69,14 +69,8 @@ func micros(d time.Duration) []byte { return integer(int32(min(d.Microseconds(),
 
 func address(a netip.AddrPort) []byte { return a.Addr().Unmap().AsSlice() }
 
-// gregorian is the time between the epoch of time-based UUIDs, 15 October 1582, and Unix's, in 100 ns.
-const gregorian = 0x01B21DD213814000
-
 // eventID is a time-based UUID of the event's time; its number within the trace makes it unique and keeps the order within one tick.
 func eventID(at time.Time, number int) []byte {
-	ticks := uint64(at.UnixNano()/100) + gregorian
-	id := binary.BigEndian.AppendUint32(make([]byte, 0, 16), uint32(ticks))
-	id = binary.BigEndian.AppendUint16(id, uint16(ticks>>32))
-	id = binary.BigEndian.AppendUint16(id, uint16(ticks>>48)&0x0FFF|0x1000)
-	return binary.BigEndian.AppendUint64(id, 0x8000_0000_0000_0000|uint64(number))
+	id := types.TimeuuidAt(at.UnixNano()/100, 0x8000_0000_0000_0000|uint64(number))
+	return id[:]
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"slices"
 	"strconv"
 
 	"github.com/nodedb/nodedb/query"
@@ -123,16 +122,12 @@ func (w *rowWriter) appendValue(dst []byte, i int, value []byte) ([]byte, error)
 		return pgtext.AppendJSON(dst, "numeric", value), nil
 	case w.texts[i] == "_int8":
 		return pgtext.AppendJSON(dst, "_numeric", value), nil
-	case pgtext.IsJSON(w.texts[i]) && hasBigints(t): // a CQL type that PostgreSQL lacks, such as a map
+	case pgtext.IsJSON(w.texts[i]) && t.Contains(types.Bigint, types.Varint): // a CQL type that PostgreSQL lacks, such as a map
 		defer w.memory.ReleaseTo(w.memory.Used())
 		stored, err := valueFromJSON(w.memory, t, value)
 		return t.AppendQuotedJSON(dst, stored), err
 	}
 	return pgtext.AppendJSON(dst, w.texts[i], value), nil
-}
-
-func hasBigints(t *types.Type) bool {
-	return t.Kind == types.Bigint || t.Kind == types.Varint || slices.ContainsFunc(t.Elems, hasBigints)
 }
 
 // cutValue returns the first value of some rows, or nil for null.

@@ -168,7 +168,7 @@ func (c *conn) begin(h wire.Header, id trace.ID, warnings []string, payload map[
 func (r *request) metadata(res *query.Result, id *[16]byte) (*wire.Metadata, wire.RowsOptions) {
 	o := wire.RowsOptions{PageState: res.PageState}
 	if id == nil {
-		return wire.EncodeMetadata(columnsOf(res.Columns), r.header.Version), o
+		return wire.EncodeMetadata(query.WireColumns(res.Columns), r.header.Version), o
 	}
 	entry := r.conn.server.metas.entry(*id, res.Columns, r.header.Version)
 	// A later page of SQL has the columns of its first page, which may no longer be those of the statement.
@@ -191,21 +191,13 @@ func (r *request) answerPrepared(p *query.Prepared) error {
 		resultID = c.server.metas.entry(p.ID, p.Columns, r.header.Version).id
 	}
 	m := wire.Prepared{
-		ID: p.ID[:], ResultID: resultID[:], Markers: columnsOf(p.Markers), PartitionKey: p.PartitionKey, Columns: columnsOf(p.Columns),
+		ID: p.ID[:], ResultID: resultID[:], Markers: query.WireColumns(p.Markers), PartitionKey: p.PartitionKey, Columns: query.WireColumns(p.Columns),
 	}
 	body := m.Append(nil, r.header.Version) // not between Begin and End: a panic there would leave the writer locked
 	r.endTrace(nil)
 	r.observe()
 	_ = c.writer.End(append(c.begin(r.header, r.params.TraceID, nil, nil), body...))
 	return nil
-}
-
-func columnsOf(specs []query.ColumnSpec) []wire.Column {
-	columns := make([]wire.Column, len(specs))
-	for i, s := range specs {
-		columns[i] = wire.Column{Keyspace: s.Keyspace, Table: s.Table, Name: s.Name, Type: s.Type}
-	}
-	return columns
 }
 
 // maxMetaEntries bounds the cache of encoded metadata; beyond it, it begins anew.
@@ -238,7 +230,7 @@ func (m *metaCache) entry(id [16]byte, columns []query.ColumnSpec, v wire.Versio
 	if e != nil && len(e.columns) == len(columns) && (len(columns) == 0 || &e.columns[0] == &columns[0]) {
 		return e
 	}
-	e = &metaEntry{columns: columns, meta: wire.EncodeMetadata(columnsOf(columns), v)}
+	e = &metaEntry{columns: columns, meta: wire.EncodeMetadata(query.WireColumns(columns), v)}
 	e.id = metadataID(e.meta)
 	m.mu.Lock()
 	defer m.mu.Unlock()
