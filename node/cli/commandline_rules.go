@@ -76,7 +76,7 @@ func emptyIsHarmful(c *cli.Context, command, flag string) bool {
 		return slices.ContainsFunc([]string{"finish", "ignore-local-writes", "dual-writes", "correct"}, c.Bool) &&
 			(flag == "only" || flag == "database")
 	case "clearsnapshot":
-		return flag == "older-than" && c.Bool("all")
+		return flag == "older-than"
 	case "decommission", "drain":
 		return flag == "host"
 	case "failback":

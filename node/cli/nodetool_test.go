@@ -136,7 +136,7 @@ func TestNodetoolOptionsTakeEffect(t *testing.T) {
 		"snapshot -t x -cf a --table b k":        `take\?table=k.a&table=k.b&`,
 		"clearsnapshot -t old --tag both -t old": `both\nDELETE /v1/snapshots/old\nDELETE /v1/snapshots/both\n$`,
 		"clearsnapshot --all --older-than=":      `^error: --older-than has an empty value`,
-		"clearsnapshot -t old --older-than=":     `Cleared: old\nDELETE /v1/snapshots/old\n$`,
+		"clearsnapshot -t old --older-than=":     `^error: --older-than has an empty value`,
 		"listsnapshots -nt":                      `time\nold .*\n$`,
 		"clearsnapshot --all --older-than 1d":    `^Cleared: old\nDELETE /v1/snapshots/old\n$`,
 		"clearsnapshot -t old other":             `^Cleared: none\n$`,
