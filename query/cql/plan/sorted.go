@@ -289,34 +289,31 @@ func (s *Sorted) termAt(room, key, clustering []byte, v row.View, now int64) []b
 			return nil
 		}
 	}
-	term, _ := s.termOf(room, &r)
-	return term
+	return s.termOf(room, &r)
 }
 
 // usualTerm is the room that a term begins with, in bytes.
 const usualTerm = 32
 
-// termOf returns a row's term, or nil if it has no entry. It also returns the first error of an expression. It has no
-// memory limit, so that all replicas agree: the write, or CREATE INDEX, has evaluated the expressions within its own.
-func (s *Sorted) termOf(room []byte, r *Row) (term []byte, failed error) {
+// termOf returns a row's term, or nil if it has no entry. It has no memory limit, so that all replicas agree: the write,
+// or CREATE INDEX, has evaluated the expressions within its own.
+func (s *Sorted) termOf(room []byte, r *Row) []byte {
 	if s.where != nil {
 		if holds, err := s.where.Eval(new(*r), noSources, nil); err != nil || len(holds) == 0 || holds[0] == 0 {
-			return nil, err
+			return nil
 		}
 	}
-	term = slices.Grow(room[:0], usualTerm)
+	term := slices.Grow(room[:0], usualTerm)
 	for i := range s.Parts {
 		p := &s.Parts[i]
 		if p.Column != nil {
 			term = p.Append(term, r.Value(0, p.Column))
 			continue
 		}
-		value, err := p.formula.Eval(new(*r), noSources, nil)
-		if term = p.Append(term, value); failed == nil {
-			failed = err
-		}
+		value, _ := p.formula.Eval(new(*r), noSources, nil) // a value that cannot be computed counts as NULL
+		term = p.Append(term, value)
 	}
-	return term[:min(len(term), storeapi.MaxTermBytes)], failed
+	return term[:min(len(term), storeapi.MaxTermBytes)]
 }
 
 // sortedLead returns the lead of a CQL relation on the first column of a sorted index, from what Relation.sought returns.
