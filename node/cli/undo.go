@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/query/changes/undo"
@@ -264,13 +265,11 @@ func changeLines(list []undo.RecentChange) (text string) {
 	for _, c := range list {
 		var what []string
 		for _, part := range []struct {
-			format string
-			n      int
-		}{{"delete %d partition", c.Partitions}, {"delete %d range", c.Ranges}, {"delete %d row", c.Rows}, {"write %d row", c.Written}} {
-			if part.n == 1 {
-				what = append(what, fmt.Sprintf(part.format, 1))
-			} else if part.n > 1 {
-				what = append(what, fmt.Sprintf(part.format, part.n)+"s")
+			verb, noun string
+			n          int
+		}{{"delete", "partition", c.Partitions}, {"delete", "range", c.Ranges}, {"delete", "row", c.Rows}, {"write", "row", c.Written}} {
+			if part.n > 0 {
+				what = append(what, part.verb+" "+english.Plural(part.n, part.noun, ""))
 			}
 		}
 		summary := cmp.Or(strings.Join(what, ", "), "truncate")

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -127,14 +129,12 @@ func (f *File) FieldNames() []string {
 }
 
 // firstNames gives the names of the members of the object that begins a text.
-func firstNames(text []byte) (names []string) {
+func firstNames(text []byte) []string {
 	var members map[string]json.RawMessage
-	if json.NewDecoder(bytes.NewReader(text)).Decode(&members) == nil {
-		for name := range members {
-			names = append(names, name)
-		}
+	if json.NewDecoder(bytes.NewReader(text)).Decode(&members) != nil {
+		return nil
 	}
-	return names
+	return slices.Collect(maps.Keys(members))
 }
 
 // BeforeWait has a function called whenever the next object may have to be waited for.

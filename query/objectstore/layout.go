@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/build"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/vnodes/base/fields"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -163,22 +164,15 @@ func decodeParts(in []byte) (parts []Part, _ error) {
 	if len(in) < 2 || in[0] != partsVersion {
 		return nil, errParts
 	}
-	for in = in[1:]; len(in) > 0; {
-		var p Part
-		in = in[copy(p.id[:], in):]
-		var numbers [4]int64
-		for i := range numbers {
-			n, length := binary.Uvarint(in)
-			if length <= 0 || n > MaxPart {
-				return nil, errParts
-			}
-			numbers[i], in = int64(n), in[length:]
-		}
-		p.Number, p.Size, p.chunkBytes = int(numbers[0]), numbers[1], numbers[2]
-		if p.chunkBytes == 0 || p.Size/p.chunkBytes > maxChunks || numbers[3] > int64(len(in)) {
+	for r := (fields.Reader{Rest: in[1:], Invalid: errParts}); len(r.Rest) > 0; {
+		p := Part{id: r.ID("id")}
+		p.Number = int(r.Uvarint("number", MaxPart))
+		p.Size = int64(r.Uvarint("size", MaxPart))
+		p.chunkBytes = int64(r.Uvarint("size of a chunk", MaxPart))
+		p.Checksum = append([]byte(nil), r.Take("checksum", int(r.Uvarint("length of the checksum", MaxPart)))...)
+		if r.Err != nil || p.chunkBytes == 0 || p.Size/p.chunkBytes > maxChunks {
 			return nil, errParts
 		}
-		p.Checksum, in = append([]byte(nil), in[:numbers[3]]...), in[numbers[3]:]
 		parts = append(parts, p)
 	}
 	return parts, nil

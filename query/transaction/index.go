@@ -3,6 +3,7 @@ package transaction
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/google/btree"
@@ -250,7 +251,7 @@ func (b *Buffer) matching(r *coordinator.ReadRequest, page []byte, number int64)
 		return all, all, err
 	}
 	defer b.mu.Unlock()
-	var met, lacking []*ownRow
+	var met []*ownRow
 	found := x.find(&r.Spec, stop, number)
 	for _, m := range stored {
 		p := b.find(m.Storage, treeKey{m.Token, m.Key})
@@ -265,9 +266,7 @@ func (b *Buffer) matching(r *coordinator.ReadRequest, page []byte, number int64)
 			}
 		}
 	}
-	for own := range found {
-		lacking = append(lacking, own)
-	}
+	lacking := slices.Collect(maps.Keys(found))
 	if all, err = mutationsOf(append(met, lacking...), number); err == nil {
 		unread, err = mutationsOf(lacking, number)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/vnodes/base/throttle"
 )
 
@@ -28,12 +29,7 @@ const (
 
 // page is told of a page, and waits.
 func (p *pace) page(ctx context.Context, rows int, took time.Duration) {
-	wait := time.NewTimer(p.wait(time.Now(), rows, took))
-	defer wait.Stop()
-	select {
-	case <-wait.C:
-	case <-ctx.Done():
-	}
+	_ = clock.Sleep(ctx, p.wait(time.Now(), rows, took)) // the next request notices that ctx has ended
 }
 
 func (p *pace) wait(now time.Time, rows int, took time.Duration) (wait time.Duration) {

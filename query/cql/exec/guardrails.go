@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -227,12 +229,8 @@ func (r *request) guardBatch(kind cql.BatchKind, tables []string, partitions, si
 		r.warnings = append(r.warnings, fmt.Sprintf("Batch for %s is of size %d, exceeding specified threshold of %d by %d.", words(tables), size, warn, size-warn))
 	}
 	if g.UnloggedAcross > 0 && kind == cql.Unlogged && partitions > g.UnloggedAcross {
-		plural := "s"
-		if len(tables) == 1 {
-			plural = ""
-		}
-		r.warnings = append(r.warnings, fmt.Sprintf("Unlogged batch covering %d partitions detected against table%s %s. You should use a logged batch for "+
-			"atomicity, or asynchronous writes for performance.", partitions, plural, words(tables)))
+		r.warnings = append(r.warnings, fmt.Sprintf("Unlogged batch covering %d partitions detected against %s %s. You should use a logged batch for "+
+			"atomicity, or asynchronous writes for performance.", partitions, english.PluralWord(len(tables), "table", ""), words(tables)))
 	}
 	return nil
 }

@@ -35,10 +35,7 @@ type Scope struct {
 func NewScope(names map[string]string, values Value) Scope {
 	s := Scope{names: names}
 	if values != "" {
-		s.values = map[string]Value{}
-		for name, v := range values.Children() {
-			s.values[name] = v
-		}
+		s.values = maps.Collect(values.Children())
 	}
 	return s
 }
