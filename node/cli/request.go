@@ -24,7 +24,12 @@ var httpPort = &cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` 
 
 // callNode asks a node's HTTP API; host "" is the node on this machine.
 func callNode(c *cli.Context, method, host, path string, into any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
+	return callNodeUntil(context.Background(), c, method, host, path, into)
+}
+
+// callNodeUntil is callNode for a request that ends with ctx.
+func callNodeUntil(ctx context.Context, c *cli.Context, method, host, path string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	body, err := openNode(ctx, c, method, host, path)
 	if err != nil {
@@ -94,14 +99,7 @@ func requestError(addr string, err error) error {
 
 // getJSON is callNode for a GET that ends with the command's context.
 func getJSON(c *cli.Context, host, path string, into any) error {
-	ctx, cancel := context.WithTimeout(c.Context, statusTimeout)
-	defer cancel()
-	body, err := openNode(ctx, c, http.MethodGet, host, path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = body.Close() }()
-	return json.NewDecoder(body).Decode(into)
+	return callNodeUntil(c.Context, c, http.MethodGet, host, path, into)
 }
 
 // withHostArgument gives a command one optional HOST argument, --host, --json and --http-port.

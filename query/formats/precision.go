@@ -164,12 +164,7 @@ func exactType(t *types.Type) *types.Type {
 	if len(t.Elems) == 0 {
 		return types.VarcharType
 	}
-	exact := *t
-	exact.Elems = make([]*types.Type, len(t.Elems))
-	for i, e := range t.Elems {
-		exact.Elems[i] = exactType(e)
-	}
-	return &exact
+	return t.MapElems(exactType)
 }
 
 // quoteNumbers turns the numbers and booleans of JSON into strings.

@@ -74,12 +74,7 @@ func TypeInSQL(t *types.Type) *types.Type {
 	case t.IsMicros():
 		return instant
 	}
-	outer := *t
-	outer.Elems = nil
-	for _, element := range t.Elems {
-		outer.Elems = append(outer.Elems, TypeInSQL(element))
-	}
-	return &outer
+	return t.MapElems(TypeInSQL)
 }
 
 // ShownColumns returns the columns of a CQL plan's result as its client sees them: see dialect.SQLTimestamps.

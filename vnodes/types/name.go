@@ -262,6 +262,16 @@ func (p *nameParser) check(t *Type) error {
 	return nil
 }
 
+// MapElems returns a copy of t in which each element's type is replaced by what f returns for it.
+func (t *Type) MapElems(f func(*Type) *Type) *Type {
+	mapped := *t
+	mapped.Elems = nil
+	for _, e := range t.Elems {
+		mapped.Elems = append(mapped.Elems, f(e))
+	}
+	return &mapped
+}
+
 // Contains reports whether t, or a type inside it, is of one of some kinds.
 func (t *Type) Contains(kinds ...Kind) bool {
 	if slices.Contains(kinds, t.Kind) {

@@ -137,13 +137,9 @@ func thawed(t *types.Type) *types.Type {
 	if len(t.Elems) == 0 {
 		return t
 	}
-	n := *t
+	n := t.MapElems(thawed)
 	n.Frozen = false
-	n.Elems = make([]*types.Type, len(t.Elems))
-	for i, e := range t.Elems {
-		n.Elems[i] = thawed(e)
-	}
-	return &n
+	return n
 }
 
 func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Expr, error) {

@@ -56,12 +56,7 @@ func Stored(t *types.Type) *types.Type {
 	case !hasSQLOnly(t):
 		return t
 	}
-	stored := *t
-	stored.Elems = nil
-	for _, element := range t.Elems {
-		stored.Elems = append(stored.Elems, Stored(element))
-	}
-	return &stored
+	return t.MapElems(Stored)
 }
 
 // TypeName is the name of a type in error messages.

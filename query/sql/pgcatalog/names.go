@@ -251,12 +251,7 @@ func withTexts(t *types.Type) *types.Type {
 	if eval.IsReg(t) || !HasNames(t) {
 		return choose(eval.IsReg(t), text, t)
 	}
-	mapped := *t
-	mapped.Elems = nil
-	for _, element := range t.Elems {
-		mapped.Elems = append(mapped.Elems, withTexts(element))
-	}
-	return &mapped
+	return t.MapElems(withTexts)
 }
 
 // named converts a value to withTexts(t).
