@@ -176,15 +176,9 @@ func (s *selection) note(c *changes.Change, m *row.Mutation) error {
 
 func (s *selection) checkFound(t *schema.Table) error {
 	for _, n := range s.names {
-		if n.found {
-			continue
+		if !n.found {
+			return invalid("The history of %s has no change %s", t.FullName(), n.text)
 		}
-		advice := ""
-		if ids := truncationsUpTo(t, n.first.Time); len(ids) > 0 { // up to 0.8.0, a TRUNCATE had its marker's id as txId
-			last := ids[len(ids)-1]
-			advice = ". If you mean the TRUNCATE at " + timeText(last.Time) + ", name it as " + changes.NameOf(last)
-		}
-		return invalid("The history of %s has no change %s%s", t.FullName(), n.text, advice)
 	}
 	return nil
 }
