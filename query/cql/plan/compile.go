@@ -60,7 +60,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 	case *cql.ListLiteral, *cql.SetLiteral, *cql.MapLiteral, *cql.TupleLiteral, *cql.UDTLiteral:
 		return c.literal(e, want, name)
 	}
-	x, err := c.computed(e, want, name)
+	x, err := c.computed(e, want)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 }
 
 // computed compiles what has a type of its own. want is a hint only.
-func (c *compiler) computed(e cql.Expr, want *types.Type, name string) (*Expr, error) {
+func (c *compiler) computed(e cql.Expr, want *types.Type) (*Expr, error) {
 	switch e := e.(type) {
 	case *cql.Call:
 		return c.call(e, want)
@@ -137,13 +137,9 @@ func thawed(t *types.Type) *types.Type {
 	if len(t.Elems) == 0 {
 		return t
 	}
-	n := *t
+	n := t.MapElems(thawed)
 	n.Frozen = false
-	n.Elems = make([]*types.Type, len(t.Elems))
-	for i, e := range t.Elems {
-		n.Elems[i] = thawed(e)
-	}
-	return &n
+	return n
 }
 
 func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Expr, error) {
