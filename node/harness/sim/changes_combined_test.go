@@ -93,12 +93,11 @@ func TestLargeChangesComeInOrder(t *testing.T) {
 	})
 }
 
-// Earlier releases ignored cdc = true, so scripts with it worked on fewer nodes than a quorum.
-func TestCDCWithoutAQuorumHasNoEffect(t *testing.T) {
+func TestChangeLogWaitsWithoutAQuorum(t *testing.T) {
 	tell(t, 3, 1<<20, func(s story) {
 		s.play(`
 			CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 7}
 			CREATE TABLE wide.t (p int PRIMARY KEY) WITH cdc = true`)
-		s.wantFeedStatus("wide.t", 400, "has no change log")
+		s.wantFeedStatus("wide.t", 503, "Cannot achieve consistency level QUORUM")
 	})
 }
