@@ -32,6 +32,7 @@ import (
 	"github.com/nodedb/nodedb/node/cli"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/nodetest/testhost"
+	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
@@ -166,7 +167,7 @@ func seesAll(n *node.Node, size int) bool {
 			return false
 		}
 	}
-	isDown := func(m node.RingNode) bool { return m.State != "up" }
+	isDown := func(m ringstatus.RingNode) bool { return m.State != "up" }
 	return len(st.Members) == size && !st.Moving() && !slices.ContainsFunc(n.Status().Nodes, isDown)
 }
 
