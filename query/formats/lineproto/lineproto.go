@@ -57,9 +57,8 @@ type Parser struct {
 	Err     error // why the line is malformed; then only Line and Dropped are valid
 
 	text      []byte
-	start, at int    // of the current line and the next one
-	newlines  int    // before at
-	timeText  []byte // what Time was read from
+	start, at int // of the current line and the next one
+	newlines  int // before at
 	tags      []Tag
 	unescaped []byte
 }
@@ -208,7 +207,7 @@ func (p *Parser) point() (err error) {
 	}
 	i = skipSpaces(text, i)
 	if p.HasTime = !atEnd(text, i); p.HasTime {
-		if i, err = p.timestamp(i); err != nil {
+		if p.Time, i, err = integer(text, i); err != nil {
 			return errTimestamp
 		}
 		if i = skipSpaces(text, i); !atEnd(text, i) {
@@ -238,18 +237,6 @@ func (p *Parser) endOfKey() int {
 			return p.at + i
 		}
 	}
-}
-
-// timestamp sets Time, and returns where it ends. Neighbouring lines often have the same.
-func (p *Parser) timestamp(start int) (end int, err error) {
-	if end = start + len(p.timeText); end > start && end < len(p.text) && p.text[end] == '\n' && bytes.Equal(p.text[start:end], p.timeText) {
-		return end, nil
-	}
-	p.timeText = nil
-	if p.Time, end, err = integer(p.text, start); err == nil {
-		p.timeText = p.text[start:end]
-	}
-	return end, err
 }
 
 func skipSpaces(text []byte, i int) int {

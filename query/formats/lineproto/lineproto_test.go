@@ -112,14 +112,6 @@ func TestAHugeLineTakesLittleMemory(t *testing.T) {
 	}
 }
 
-func TestNeighbouringTimestamps(t *testing.T) {
-	got := describe("m v=t 12\nm v=t 12\nm v=t 123\nm v=t\nm v=t 123\nm v=t -\nm v=t 123\nm v=t 124\n")
-	const want = "|12,|12,|123,,|123,bad timestamp,|123,|124"
-	if s := strings.ReplaceAll(strings.Join(got, ","), "m|v:boolean(true)", ""); s != want {
-		t.Errorf("got %s, want %s", s, want)
-	}
-}
-
 func TestFloatsAreRoundedCorrectly(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 50_000 {

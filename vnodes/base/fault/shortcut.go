@@ -193,7 +193,6 @@ func (s *Shortcut) Reset() {
 //	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
-//	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
 //	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
 //	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
 //	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
