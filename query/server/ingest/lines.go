@@ -24,7 +24,6 @@ type lines struct {
 	w         *Writer
 	precision int64
 	now       int64
-	last      int  // the last line's place in known
 	early     int  // times that are in 1970, after its first moment
 	later     bool // some time is not in 1970
 
@@ -101,26 +100,22 @@ func (l *lines) add() error {
 	return l.w.tables[s.table].Add(s.series, at, l.Fields)
 }
 
-// find returns the line's series. Senders tend to repeat their series in order, so it tries the next one first.
+// find returns the line's series.
 func (l *lines) find() (*knownSeries, error) {
 	w := l.w
-	if l.last++; l.last < len(w.known) && bytes.Equal(w.known[l.last].key, l.Key) {
-		return &w.known[l.last], nil
-	}
 	hash := maphash.Bytes(hashSeed, l.Key)
 	w.byKey.reserve(1)
 	slot := w.byKey.find(hash, placeBits, func(place uint64) bool { return bytes.Equal(w.known[place-1].key, l.Key) })
 	if *slot != 0 {
-		l.last = int(*slot&placeBits) - 1
-		return &w.known[l.last], nil
+		return &w.known[*slot&placeBits-1], nil
 	}
 	s, err := l.newSeries()
 	if err != nil {
 		return nil, err
 	}
-	l.last, w.known = len(w.known), append(w.known, s)
+	w.known = append(w.known, s)
 	w.byKey.fill(slot, hash, placeBits, uint64(len(w.known)))
-	return &w.known[l.last], nil
+	return &w.known[len(w.known)-1], nil
 }
 
 func (l *lines) newSeries() (knownSeries, error) {

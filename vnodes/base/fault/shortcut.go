@@ -194,7 +194,6 @@ func (s *Shortcut) Reset() {
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
 //	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
-//	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
 //	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
 //	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
 //	query/sql/eval           TestSetsAgreeWithTheirBits                      a set that is its own union or part
