@@ -27,9 +27,6 @@ func (s Set) Or(o Set) Set {
 	if len(s) < len(o) {
 		s, o = o, s
 	}
-	if o.In(s) {
-		return s
-	}
 	s = slices.Clone(s)
 	for i, w := range o {
 		s[i] |= w
@@ -54,9 +51,6 @@ func (s *Set) AddColumnsOf(list ...*Expr) {
 
 // Without is the difference.
 func (s Set) Without(o Set) Set {
-	if !s.meets(o) {
-		return s
-	}
 	s = slices.Clone(s)
 	for i := range min(len(s), len(o)) {
 		s[i] &^= o[i]
@@ -66,24 +60,11 @@ func (s Set) Without(o Set) Set {
 
 // And is the intersection.
 func (s Set) And(o Set) Set {
-	if s.In(o) {
-		return s
-	}
-	both := make(Set, len(s))
-	for i := range min(len(s), len(o)) {
-		both[i] = s[i] & o[i]
+	both := slices.Clone(s[:min(len(s), len(o))])
+	for i := range both {
+		both[i] &= o[i]
 	}
 	return both
-}
-
-// meets reports whether two sets have a column in common.
-func (s Set) meets(o Set) bool {
-	for i := range min(len(s), len(o)) {
-		if s[i]&o[i] != 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // Empty reports whether there is no column.

@@ -196,7 +196,6 @@ func (s *Shortcut) Reset() {
 //	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
 //	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
 //	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
-//	query/sql/eval           TestSetsAgreeWithTheirBits                      a set that is its own union or part
 //	query/sql/eval           TestSplicedColumnsAnswerAsPackedOnes            packed values that are not decoded
 //	query/sql/operators      TestIndexNumbersKeysInTheirOrder                a key of one text
 //	query/sql/syntax         TestLongNamesAreFoundAsByTheLexer               a statement without long names
