@@ -69,12 +69,6 @@ func TestShortLengthsAreReadAsLongOnes(t *testing.T) {
 			if want, wantLength := binary.Uvarint(b); n != want || length != wantLength {
 				t.Fatalf("%.4x is %d in %d bytes, want %d in %d", b, n, length, want, wantLength)
 			}
-			for _, limit := range []int{0, 1, 127, 128} {
-				got, want := fmt.Sprint(takeBytes(b, limit, "it")), fmt.Sprint(takeLong(b, limit, "it"))
-				if got != want {
-					t.Fatalf("%.4x with the limit %d: got %s, want %s", b, limit, got, want)
-				}
-			}
 		}
 	}
 }
