@@ -7,8 +7,6 @@ import (
 	"github.com/google/btree"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/bloom"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 )
 
 // treeKey is a key of a tree. Only partitions have a token.
@@ -52,30 +50,7 @@ type items struct {
 	several any  // nil, or an itemTree
 }
 
-type itemTree = *filteredTree
-
-// filteredTree spares most searches for the keys that a large tree lacks, as a load's keys are.
-type filteredTree struct {
-	*btree.BTreeG[item]
-	tokens bloom.Filter // nil, or it has the token of every item
-}
-
-// A tree of partitions gets a filter of treeFilterWords once it has filteredFrom items.
-var filteredFrom = sizes.Vary("transaction.filteredFrom", 256, 2)
-
-const treeFilterWords = 1024
-
-func (t *filteredTree) put(i item) {
-	if t.ReplaceOrInsert(i); t.tokens != nil {
-		t.tokens.Add(uint64(i.token))
-	} else if i.token != 0 && t.Len() >= filteredFrom {
-		t.tokens = make(bloom.Filter, treeFilterWords)
-		t.Ascend(func(i item) bool {
-			t.tokens.Add(uint64(i.token))
-			return true
-		})
-	}
-}
+type itemTree = *btree.BTreeG[item]
 
 type item struct {
 	treeKey
@@ -102,9 +77,6 @@ func (t *items) len() int {
 
 func (t *items) get(at treeKey) any {
 	if several, ok := t.several.(itemTree); ok {
-		if several.tokens != nil && !several.tokens.MayHave(uint64(at.token)) {
-			return nil
-		}
 		found, _ := several.Get(item{treeKey: at})
 		return found.value
 	}
@@ -121,11 +93,11 @@ func (t *items) put(i item) {
 	}
 	several, ok := t.several.(itemTree)
 	if !ok {
-		several = &filteredTree{BTreeG: newBTree(func(a, b item) bool { return a.compare(b.treeKey) < 0 })}
-		several.put(t.only)
+		several = newBTree(func(a, b item) bool { return a.compare(b.treeKey) < 0 })
+		several.ReplaceOrInsert(t.only)
 		*t = items{several: several}
 	}
-	several.put(i)
+	several.ReplaceOrInsert(i)
 }
 
 func (t *items) remove(at treeKey) {
@@ -144,9 +116,6 @@ func (t *items) removeAll(keys []treeKey) {
 	}
 	for _, at := range keys {
 		t.remove(at)
-	}
-	if several, ok := t.several.(itemTree); ok {
-		several.tokens = nil // It would fill up with the tokens of removed items.
 	}
 }
 

@@ -7,10 +7,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 )
 
-func TestATreeFindsKeysFromBeforeAndAfterItsFilter(t *testing.T) {
+func TestATreeFindsKeysUntilTheyAreRemoved(t *testing.T) {
 	var numbers tree[int]
 	var keys []treeKey
-	for i := range 2 * filteredFrom {
+	for i := range 500 {
 		key := []byte(strconv.Itoa(i))
 		keys = append(keys, treeKey{vnodes.PartitionToken(key), key})
 		numbers.put(keys[i], &i)
