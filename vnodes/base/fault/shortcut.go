@@ -193,17 +193,13 @@ func (s *Shortcut) Reset() {
 //	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
-//	query/formats/lineproto  TestNeighbouringTimestamps                      the timestamp of the line before
 //	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
-//	query/server/ingest      TestSeriesAreFoundInAnyOrder                    the series that came next before
 //	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
 //	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats
-//	query/sql/eval           TestSetsAgreeWithTheirBits                      a set that is its own union or part
 //	query/sql/eval           TestSplicedColumnsAnswerAsPackedOnes            packed values that are not decoded
 //	query/sql/operators      TestIndexNumbersKeysInTheirOrder                a key of one text
 //	query/sql/syntax         TestLongNamesAreFoundAsByTheLexer               a statement without long names
 //	query/sql/syntax         TestTheLastPieceIsCutAsOthersAre                a script without semicolons
-//	query/transaction        TestATreeFindsKeysFromBeforeAndAfterItsFilter   a Bloom filter of buffered partitions
 //	vnodes/colcodec          TestValuesComeBackBitForBit                     texts of one byte in a dictionary
 //	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
 //	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
