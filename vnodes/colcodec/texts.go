@@ -49,22 +49,16 @@ func (w *Writer) dictionaryOf(values, room []string, codes []int64) (entries []s
 	slots := slotsFor(len(room) - 1)
 	mask := uint64(len(slots) - 1)
 	entries = append(room[:0], "")
-	var ofByte [256]uint16 // the codes of texts of one byte, which need no hash
 	for i, s := range values {
 		if w.isNull(i) {
 			codes[i] = 0
 			continue
 		}
-		var slot *uint16
-		if len(s) == 1 {
-			slot = &ofByte[s[0]]
-		} else {
-			at := maphash.String(textSeed, s) & mask
-			for slots[at] != 0 && entries[slots[at]] != s {
-				at = (at + 1) & mask
-			}
-			slot = &slots[at]
+		at := maphash.String(textSeed, s) & mask
+		for slots[at] != 0 && entries[slots[at]] != s {
+			at = (at + 1) & mask
 		}
+		slot := &slots[at]
 		if *slot == 0 {
 			if len(entries) == len(room) {
 				return nil

@@ -200,7 +200,6 @@ func (s *Shortcut) Reset() {
 //	query/sql/operators      TestIndexNumbersKeysInTheirOrder                a key of one text
 //	query/sql/syntax         TestLongNamesAreFoundAsByTheLexer               a statement without long names
 //	query/sql/syntax         TestTheLastPieceIsCutAsOthersAre                a script without semicolons
-//	vnodes/colcodec          TestValuesComeBackBitForBit                     texts of one byte in a dictionary
 //	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
 //	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
 //	vnodes/storage           TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
