@@ -1,6 +1,6 @@
 # docker build -t nodedb . && docker run -p 9042:9042 -p 8181:8181 -v nodedb:/data nodedb
 # docs/operating/containers.md explains the image.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETARCH
 WORKDIR /src
 COPY go.mod go.sum ./

@@ -1,6 +1,6 @@
 module suite
 
-go 1.26.7
+go 1.27
 
 require (
 	github.com/aws/aws-sdk-go-v2 v1.51.1

@@ -1,8 +1,7 @@
 module jobs
 
-go 1.26.7
+go 1.27
 
-toolchain go1.26.10
 
 require (
 	github.com/apache/cassandra-gocql-driver/v2 v2.1.2
