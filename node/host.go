@@ -4,8 +4,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/gossip"
 	"github.com/nodedb/nodedb/gossip/rpc"

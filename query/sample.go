@@ -5,8 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net/netip"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/query/activity"

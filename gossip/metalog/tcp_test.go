@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/loopback"
-
-	"github.com/google/uuid"
 )
 
 // tcpPort is every node's in this package's network of its own, 127.44.71.0/24.

@@ -9,8 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/query/server/httpapi"

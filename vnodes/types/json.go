@@ -2,10 +2,10 @@ package types
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"math"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -155,42 +155,8 @@ func jsonField(name string) string {
 
 // AppendJSONString appends a text as a JSON string. Bytes that are not UTF-8 become U+FFFD.
 func AppendJSONString(dst, s []byte) []byte {
-	dst = append(dst, '"')
-	for i := 0; i < len(s); {
-		c := s[i]
-		if c >= 0x20 && c < utf8.RuneSelf && c != '"' && c != '\\' {
-			dst = append(dst, c)
-			i++
-			continue
-		}
-		if c >= utf8.RuneSelf {
-			r, n := utf8.DecodeRune(s[i:])
-			dst = utf8.AppendRune(dst, r)
-			i += n
-			continue
-		}
-		dst = appendJSONEscape(dst, c)
-		i++
-	}
-	return append(dst, '"')
-}
-
-func appendJSONEscape(dst []byte, c byte) []byte {
-	switch c {
-	case '"', '\\':
-		return append(dst, '\\', c)
-	case '\b':
-		return append(dst, `\b`...)
-	case '\f':
-		return append(dst, `\f`...)
-	case '\n':
-		return append(dst, `\n`...)
-	case '\r':
-		return append(dst, `\r`...)
-	case '\t':
-		return append(dst, `\t`...)
-	}
-	return append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
+	dst, _ = jsontext.AppendQuote(dst, s) // the error reports such bytes
+	return dst
 }
 
 // FromJSON reads a value from JSON. Numbers stay exact; strings are read as ParseText would. null gives nil.
@@ -357,61 +323,11 @@ func (t *Type) jsonFieldIndex(name string) int {
 	return t.field(strings.ToLower(name))
 }
 
-// unquoteJSON reads a JSON string. Half of a surrogate pair is an error, which encoding/json would change to U+FFFD without a word.
+// unquoteJSON reads a valid JSON string. Half of a surrogate pair is an error.
 func (t *Type) unquoteJSON(raw []byte) (string, error) {
-	body := raw[1 : len(raw)-1]
-	at := strings.IndexByte(string(body), '\\')
-	if at < 0 {
-		return string(body), nil
+	text, err := jsontext.AppendUnquote(nil, raw)
+	if err != nil {
+		return "", t.valueError("the JSON string %s has half of a surrogate pair", clip(string(raw)))
 	}
-	out := make([]byte, 0, len(body))
-	for i := 0; i < len(body); i++ {
-		if body[i] != '\\' {
-			out = append(out, body[i])
-			continue
-		}
-		i++
-		if body[i] != 'u' {
-			out = append(out, unescapeJSON(body[i]))
-			continue
-		}
-		r := hex4(body[i+1:])
-		i += 4
-		if utf16.IsSurrogate(r) {
-			low := rune(-1)
-			if i+6 < len(body) && body[i+1] == '\\' && body[i+2] == 'u' {
-				low = hex4(body[i+3:])
-			}
-			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-				return "", t.valueError("the JSON string %s has half of a surrogate pair", clip(string(raw)))
-			}
-			i += 6
-		}
-		out = utf8.AppendRune(out, r)
-	}
-	return string(out), nil
-}
-
-func unescapeJSON(c byte) byte {
-	switch c {
-	case 'b':
-		return '\b'
-	case 'f':
-		return '\f'
-	case 'n':
-		return '\n'
-	case 'r':
-		return '\r'
-	case 't':
-		return '\t'
-	}
-	return c
-}
-
-// hex4 reads four hexadecimal digits.
-func hex4(b []byte) (r rune) {
-	for _, c := range b[:4] {
-		r = r<<4 | rune(hexDigit(c))
-	}
-	return r
+	return string(text), nil
 }

@@ -4,8 +4,7 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/wire"
@@ -82,10 +81,8 @@ func elapsed(value []byte) []byte {
 
 // timeOfUUID is the time in a timeuuid.
 func timeOfUUID(value []byte) string {
-	id, err := uuid.FromBytes(value)
-	if err != nil || id.Version() != 1 {
+	if len(value) != len(uuid.UUID{}) {
 		return ""
 	}
-	sec, nsec := id.Time().UnixTime()
-	return time.Unix(sec, nsec).UTC().Format("15:04:05.000000")
+	return types.TimeuuidTime(value).Format("15:04:05.000000")
 }

@@ -145,10 +145,10 @@ func TestOnlyWholeSurrogatePairsAreText(t *testing.T) {
 }
 
 func TestEveryByteIsEscapedAtEveryPlace(t *testing.T) {
-	for c := range 256 {
+	for c := range rune(256) {
 		for at := range 18 {
-			s := strings.Repeat("é", 9)
-			s = s[:at] + string([]byte{byte(c)}) + s[at:]
+			s := strings.Repeat("e", 18)
+			s = s[:at] + string(c) + s[at:]
 			if got, want := appendQuoted([]byte("["), s), jsontree.AppendQuoted([]byte("["), s); string(got) != string(want) {
 				t.Fatalf("got %q, want %q", got, want)
 			}

@@ -5,10 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
@@ -114,36 +113,12 @@ func (p *parser) text(of string) (s string, err error) {
 			end++
 		}
 	}
-	if half := loneSurrogate(p.rest[1:end]); half != "" {
-		return "", malformed("The value of %s has %s, which is half of a surrogate pair and no Unicode character", of, half)
+	unquoted, err := jsontext.AppendUnquote(nil, p.rest[:end+1])
+	if err != nil {
+		return "", malformed("The value of %s has half of a surrogate pair, which is no Unicode character", of)
 	}
-	var unquoted string
-	err = json.Unmarshal([]byte(p.rest[:end+1]), &unquoted)
 	p.rest = p.rest[end+1:]
-	return unquoted, err
-}
-
-// loneSurrogate returns the first escape in a valid JSON string that encoding/json would replace with U+FFFD, or "".
-func loneSurrogate(s string) string {
-	unit := func(s string) rune {
-		if !strings.HasPrefix(s, `\u`) {
-			return 0
-		}
-		n, _ := strconv.ParseUint(s[2:6], 16, 16) // it is valid
-		return rune(n)
-	}
-	for at := strings.IndexByte(s, '\\'); at >= 0; at = strings.IndexByte(s, '\\') {
-		s = s[at:]
-		switch first := unit(s); {
-		case !utf16.IsSurrogate(first):
-			s = s[2:]
-		case utf16.DecodeRune(first, unit(s[6:])) == utf8.RuneError:
-			return s[:6]
-		default:
-			s = s[12:]
-		}
-	}
-	return ""
+	return string(unquoted), nil
 }
 
 // members reads an item, or a map at a depth above 0.

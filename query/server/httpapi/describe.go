@@ -6,8 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -52,22 +53,25 @@ func (route *Route) mentionedIn(text string) bool {
 
 // jsonArguments reads the members of an object. An array repeats its parameter, and null omits it.
 func jsonArguments(body []byte) (all []argument, _ error) {
-	var members map[string]any
+	var members map[string]jsontext.Value
 	if p := decode(body, &members); p != nil {
 		return nil, errors.New(p.Detail)
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		values, isArray := members[name].([]any)
-		if !isArray {
-			values = []any{members[name]}
+		var values []jsontext.Value
+		if json.Unmarshal(members[name], &values) != nil { // it is no array
+			values = []jsontext.Value{members[name]}
 		}
 		for _, value := range values {
-			switch value.(type) {
-			case nil:
-			case string, bool, json.Number:
-				all = append(all, argument{name: name, value: fmt.Sprint(value)})
-			default:
+			switch value.Kind() {
+			case 'n':
+			case '"':
+				text, err := jsontext.AppendUnquote(nil, value)
+				all = append(all, argument{name: name, value: string(text), err: err})
+			case '{', '[':
 				all = append(all, argument{name: name, err: errors.New("expected a string, a number or a boolean")})
+			default:
+				all = append(all, argument{name: name, value: string(value)})
 			}
 		}
 	}

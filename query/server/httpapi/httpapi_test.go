@@ -185,17 +185,16 @@ func TestWrongValues(t *testing.T) {
 	f := &fake{markers: map[string][]query.ColumnSpec{cql: {column(t, "id", "int"), column(t, "n", "text"), column(t, "n", "text")}}}
 	s := newServer(t, f, nil)
 	for params, want := range map[string]string{
-		`[1]`:                        "params has 1 values, but the statement has 3 bind markers",
-		`["x","y","z"]`:              `params[0], for "id" of type int`,
-		`[2147483648,"y","z"]`:       `params[0], for "id" of type int`,
-		`[1.5,"y","z"]`:              `params[0], for "id" of type int`,
-		`[1,{},"z"]`:                 `params[1], for "n" of type text`,
-		`{"id":1}`:                   `no value for the bind marker "n"`,
-		`{"id":1,"n":"a","m":[]}`:    "params has m, but",
-		`{"id":[1],"n":"a"}`:         `params.id, for "id" of type int`,
-		`"id"`:                       "expected an array of values, or an object",
-		`7`:                          "expected an array of values, or an object",
-		`{"id":1,"n":"\ud800-half"}`: "surrogate",
+		`[1]`:                     "params has 1 values, but the statement has 3 bind markers",
+		`["x","y","z"]`:           `params[0], for "id" of type int`,
+		`[2147483648,"y","z"]`:    `params[0], for "id" of type int`,
+		`[1.5,"y","z"]`:           `params[0], for "id" of type int`,
+		`[1,{},"z"]`:              `params[1], for "n" of type text`,
+		`{"id":1}`:                `no value for the bind marker "n"`,
+		`{"id":1,"n":"a","m":[]}`: "params has m, but",
+		`{"id":[1],"n":"a"}`:      `params.id, for "id" of type int`,
+		`"id"`:                    "expected an array of values, or an object",
+		`7`:                       "expected an array of values, or an object",
 	} {
 		w := do(s, "POST", "/v1/query", `{"cql":"`+cql+`","params":`+params+`}`)
 		if p := problem(t, w, 400, wire.CodeInvalid); !strings.Contains(p.Detail, want) {
@@ -227,22 +226,24 @@ func TestBadRequests(t *testing.T) {
 	}{
 		{"nothing", " \n", 1, 1, "empty"},
 		{"not JSON", "{\n  \"cql\": SELECT\n}", 2, 10, "not JSON: invalid character 'S'"},
-		{"cut", `{"cql":"SEL`, 1, 12, "unexpected end of input"},
+		{"cut", `{"cql":"SEL`, 1, 12, "unexpected EOF"},
 		{"unknown member", "{\"cql\":\"S\",\n \"parms\":[]}", 2, 2, `unknown member "parms"`},
 		{"wrong type", "{\"cql\":\n7}", 2, 1, `"cql" can't be a number; expected a string`},
-		{"page_size is text", `{"cql":"S","page_size":"5"}`, 1, 26, `"page_size" can't be a string; expected a whole number`},
+		{"page_size is text", `{"cql":"S","page_size":"5"}`, 1, 24, `"page_size" can't be a string; expected a whole number`},
 		{"wrong kind", `{"cql":["S"]}`, 1, 8, `"cql" can't be an array; expected a string`},
-		{"truth", `{"cql":true}`, 1, 11, `"cql" can't be true or false; expected a string`},
+		{"truth", `{"cql":true}`, 1, 8, `"cql" can't be true or false; expected a string`},
 		{"array", `["S"]`, 1, 1, "expected a JSON object, got an array"},
 		{"number", `7`, 1, 1, "expected a JSON object, got a number"},
 		{"repeated", "{\"cql\":\"S\",\n \"cql\":\"S\"}", 2, 2, `the member "cql" is given twice`},
-		{"repeated in another case", `{"cql":"S", "CQL":"S"}`, 1, 13, `the member "cql" is given twice`},
+		{"repeated in another case", `{"cql":"S", "CQL":"S"}`, 1, 13, `the member "CQL" is given twice`},
 		{"repeated with escapes", `{"cql":"S", "c\u0071l":"S"}`, 1, 13, `the member "cql" is given twice`},
 		{"repeated params", `{"cql":"S","params":[],"params":[]}`, 1, 24, `the member "params" is given twice`},
 		{"repeated name", `{"cql":"S","params":{"a":1,"b":2, "a":1}}`, 1, 35, `the member "a" is given twice`},
 		{"repeated key of a map", `{"cql":"S","params":[1, {"x":{"1":2,"1":2}}]}`, 1, 37, `the member "1" is given twice`},
-		{"two values", `{"cql":"S"} {"cql":"T"}`, 1, 13, "unexpected data after"},
-		{"bad UTF-8", "{\"cql\":\"\xff\"}", 1, 9, "not UTF-8"},
+		{"two values", `{"cql":"S"} {"cql":"T"}`, 1, 13, "after top-level value"},
+		{"bad UTF-8", "{\"cql\":\"\xff\"}", 1, 9, "invalid UTF-8"},
+		{"half a character in a parameter", `{"cql":"S","params":["\ud800-half"]}`, 1, 23, "surrogate"},
+		{"half a character in the statement", `{"cql":"\ud800-half"}`, 1, 9, "surrogate"},
 	} {
 		p := problem(t, do(s, "POST", "/v1/query", c.body), 400, wire.CodeProtocol)
 		if !strings.Contains(p.Detail, c.want) || p.Line != c.line || p.Column != c.col {

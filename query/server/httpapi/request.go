@@ -5,12 +5,15 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
 	"net/http"
 	"os"
+	"reflect"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -140,21 +143,22 @@ func decode(body []byte, v any) *Problem {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return badJSON(body, 0, `the body is empty; expected a JSON object such as {"cql": "SELECT …"}`)
 	}
-	if at := invalidUTF8(body); at >= 0 {
-		return badJSON(body, at, "the body is not UTF-8")
+	err := jsonv2.Unmarshal(body, v, strictly)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return badJSON(body, int(syntax.ByteOffset), syntaxText(syntax))
 	}
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber()
-	d.DisallowUnknownFields()
-	if err := d.Decode(v); err != nil {
-		return decodeProblem(body, err)
+	if meaning, ok := errors.AsType[*jsonv2.SemanticError](err); ok {
+		return badJSON(body, int(meaning.ByteOffset), meaningText(meaning))
 	}
-	end := int(d.InputOffset())
-	if rest := bytes.TrimLeft(body[end:], " \t\r\n"); len(rest) > 0 {
-		return badJSON(body, len(body)-len(rest), "unexpected data after the JSON object")
+	if err != nil {
+		return badJSON(body, 0, err.Error())
 	}
-	return repeated(body)
+	return nil
 }
+
+// strictly has the options of decode. The members of a request match in any case.
+var strictly = jsonv2.JoinOptions(jsonv2.RejectUnknownMembers(true),
+	jsonv2.MatchCaseInsensitiveNames(true), json.MatchCaseSensitiveDelimiter(true))
 
 func invalidUTF8(b []byte) int {
 	if utf8.Valid(b) {
@@ -169,50 +173,34 @@ func invalidUTF8(b []byte) int {
 	}
 }
 
-func decodeProblem(body []byte, err error) *Problem {
-	var syntax *json.SyntaxError
-	var kind *json.UnmarshalTypeError
-	text := strings.TrimPrefix(err.Error(), "json: ")
-	switch {
-	case errors.As(err, &syntax):
-		return badJSON(body, int(syntax.Offset)-1, "not JSON: "+text)
-	case errors.As(err, &kind) && kind.Field == "":
-		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("expected a JSON object, got %s", withArticle(kind.Value)))
-	case errors.As(err, &kind):
-		return badJSON(body, int(kind.Offset)-1, fmt.Sprintf("%q can't be %s; expected %s", kind.Field, withArticle(kind.Value), jsonName(kind)))
-	case errors.Is(err, io.ErrUnexpectedEOF):
-		return badJSON(body, len(body), "not JSON: unexpected end of input")
+func syntaxText(e *jsontext.SyntacticError) string {
+	if errors.Is(e, jsontext.ErrDuplicateName) {
+		return fmt.Sprintf("the member %q is given twice", e.JSONPointer.LastToken())
 	}
-	if name, ok := strings.CutPrefix(text, "unknown field "); ok {
-		return badJSON(body, bytes.Index(body, []byte(name)), fmt.Sprintf("unknown member %s; see /openapi.json", name))
-	}
-	return badJSON(body, 0, text)
+	return fmt.Sprintf("not JSON: %v", e.Err)
 }
 
-// withArticle names what a JSON value is: encoding/json has array, object, string, number (with its text or not) and bool.
-func withArticle(kind string) string {
-	switch {
-	case kind == "array", kind == "object":
-		return "an " + kind
-	case kind == "bool":
-		return "true or false"
-	}
-	return "a " + kind
-}
-
-// jsonName is what a member should have been.
-func jsonName(e *json.UnmarshalTypeError) string {
-	switch kind := e.Type.Kind().String(); {
-	case kind == "string":
-		return "a string"
-	case strings.HasPrefix(kind, "int"):
-		return "a whole number"
-	case kind == "slice":
-		return "an array"
+func meaningText(e *jsonv2.SemanticError) string {
+	switch name := e.JSONPointer.LastToken(); {
+	case errors.Is(e, jsonv2.ErrUnknownName):
+		return fmt.Sprintf("unknown member %q; see /openapi.json", name)
+	case e.JSONPointer == "":
+		return "expected a JSON object, got " + givenKinds[e.JSONKind]
 	default:
-		return "an object"
+		return fmt.Sprintf("%q can't be %s; expected %s", name, givenKinds[e.JSONKind], expectedKinds[e.GoType.Kind()])
 	}
 }
+
+// These name what a value is, and what it should have been.
+var (
+	givenKinds = map[jsontext.Kind]string{
+		'{': "an object", '[': "an array", '"': "a string", '0': "a number", 't': "true or false", 'f': "true or false",
+	}
+	expectedKinds = map[reflect.Kind]string{
+		reflect.Struct: "an object", reflect.Slice: "an array", reflect.String: "a string", reflect.Bool: "true or false",
+		reflect.Int: "a whole number", reflect.Int64: "a whole number",
+	}
+)
 
 // badJSON is a 400 with the line and column of a byte of the body.
 func badJSON(body []byte, offset int, text string) *Problem {

@@ -5,8 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/coordinator/trace"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"

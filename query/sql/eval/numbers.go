@@ -6,8 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sort"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -50,7 +49,7 @@ func init() {
 	define(OpRandom, func(out *Vector, _ []*Vector) { strict(out, nil, func(i int) { out.F[i] = rand.Float64() }) }, double)
 	define(opRandomUUID, func(out *Vector, _ []*Vector) {
 		strict(out, nil, func(i int) {
-			id := Must(uuid.NewRandom())
+			id := uuid.NewV4()
 			out.S[i] = string(id[:])
 		})
 	}, types.UUIDType)

@@ -1,13 +1,13 @@
 package jsontree
 
 import (
+	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
-	"fmt"
 	"iter"
 	"strconv"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -173,62 +173,28 @@ func TextChildren(text string) iter.Seq2[string, string] {
 	}
 }
 
-// The characters that have a short escape, and the letters of those escapes.
-const (
-	escaped = "\"\\\b\f\n\r\t/"
-	escapes = `"\bfnrt/`
-)
+// escaped has the characters that have a short escape.
+const escaped = "\"\\\b\f\n\r\t"
 
 // Unquote returns the content of a valid JSON string. It refuses \u0000 and half of a surrogate pair.
 func Unquote(quoted string) (string, error) {
-	s := quoted[1 : len(quoted)-1]
-	var out []byte
-	for {
-		before, after, found := strings.Cut(s, `\`)
-		if !found && out == nil {
-			return s, nil
-		}
-		if out = append(out, before...); !found {
-			return string(out), nil
-		}
-		if after[0] != 'u' {
-			out, s = append(out, escaped[strings.IndexByte(escapes, after[0])]), after[1:]
-			continue
-		}
-		r := hexRune(after[1:5])
-		if s = after[5:]; utf16.IsSurrogate(r) && strings.HasPrefix(s, `\u`) {
-			if pair := utf16.DecodeRune(r, hexRune(s[2:6])); pair != utf8.RuneError {
-				r, s = pair, s[6:]
-			}
-		}
-		if r == 0 {
-			return "", ErrZero
-		}
-		if utf16.IsSurrogate(r) {
-			return "", fmt.Errorf(`the escape \%s is half of a surrogate pair`, after[:5])
-		}
-		out = utf8.AppendRune(out, r)
+	if strings.IndexByte(quoted, '\\') < 0 {
+		return quoted[1 : len(quoted)-1], nil
 	}
-}
-
-func hexRune(digits string) rune {
-	r, _ := strconv.ParseUint(digits, 16, 16) // valid text has four digits here
-	return rune(r)
+	text, err := jsontext.AppendUnquote(nil, quoted)
+	switch {
+	case err != nil:
+		return "", errors.New(`an escape is half of a surrogate pair`)
+	case bytes.IndexByte(text, 0) >= 0:
+		return "", ErrZero
+	}
+	return string(text), nil
 }
 
 // AppendQuoted appends UTF-8 text as a JSON string.
 func AppendQuoted(dst []byte, s string) []byte {
-	dst = append(dst, '"')
-	for i := range len(s) {
-		if c := s[i]; c >= ' ' && c != '"' && c != '\\' {
-			dst = append(dst, c)
-		} else if at := strings.IndexByte(escaped, c); at >= 0 {
-			dst = append(dst, '\\', escapes[at])
-		} else {
-			dst = fmt.Appendf(dst, `\u%04x`, c)
-		}
-	}
-	return append(dst, '"')
+	dst, _ = jsontext.AppendQuote(dst, s) // only for a text that is not UTF-8
+	return dst
 }
 
 func quotedBytes(s string) int {

@@ -10,8 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // This file has the table of values that every driver writes. A value is in a form that JSON carries exactly:
@@ -168,7 +167,7 @@ func vectorOf(element *valueType, length int) *valueType {
 var (
 	anyText = textType("text", letters+awkward, "", "NULL", `\N`, `\.`, " 'quoted' $$ ")
 	anyInt  = bitsType("int", 32)
-	anyUUID = uuidType("uuid", 4, uuid.Nil.String(), uuid.Max.String())
+	anyUUID = uuidType("uuid", 4, uuid.Nil().String(), uuid.Max().String())
 	anyInet = scalar("inet", func(r *rand.Rand) string {
 		address, _ := netip.AddrFromSlice(randomBytes(r, 4+12*r.IntN(2)))
 		return address.String()
