@@ -206,3 +206,19 @@ func TestRoundTripAndBroken(t *testing.T) {
 		t.Errorf("still broken: %v", r.err)
 	}
 }
+
+// A call that was meant for a peer's former address must not make the peer count as broken at its present one.
+func TestLateCallToAFormerAddressBreaksNoLink(t *testing.T) {
+	east, west := eastAndWest(t, Options{}, func(*TCP) {})
+	gone := newTCP(t, Options{Identity: identity(9, 1)})
+	former := Peer{ID: west.self().ID, Addr: gone.Addr().String()}
+	if err := gone.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if r := call(east, former, VerbPing, nil, time.Minute); !errors.Is(r.err, ErrUnreachable) {
+		t.Fatalf("the former address: %v", r.err)
+	}
+	if east.Broken(former.ID) {
+		t.Error("the peer is connected, and counts as broken")
+	}
+}

@@ -36,11 +36,21 @@ func (h *health) answered(after int64) {
 	h.broken.Store(false)
 }
 
-// mainLink returns the link for small calls that was last dialled to a peer, or nil.
+// mainLink returns the link for small calls by which a peer is judged, or nil.
 func (t *TCP) mainLink(id vnodes.HostID) *link {
 	l, _ := t.mainLinks.Load(id)
 	main, _ := l.(*link)
 	return main
+}
+
+// offerMainLink is called when a link is dialled, and when it has connected. A peer that has moved has a link for each
+// address, and a late call may dial the former one. So a connected link gives way only to another connected link.
+func (t *TCP) offerMainLink(l *link) {
+	t.choosingMain.Lock()
+	defer t.choosingMain.Unlock()
+	if main := t.mainLink(l.to.ID); main == nil || !main.connected.Load() || l.connected.Load() {
+		t.mainLinks.Store(l.to.ID, l)
+	}
 }
 
 // RoundTrip implements Transport.

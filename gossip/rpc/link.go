@@ -78,6 +78,7 @@ func (l *link) setConnected(connected bool) {
 	case !l.main() || l.connected.Swap(connected) == connected:
 	case connected:
 		l.t.mainConns.Add(1)
+		l.t.offerMainLink(l)
 	default:
 		l.t.mainConns.Add(-1)
 	}
@@ -169,7 +170,7 @@ func (l *link) connect() (*clientConn, error) {
 	}
 	l.cur.Store(c)
 	if l.main() {
-		l.t.mainLinks.Store(l.to.ID, l)
+		l.t.offerMainLink(l)
 	}
 	return c, nil
 }

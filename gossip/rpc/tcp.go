@@ -126,8 +126,9 @@ type TCP struct {
 	failures failures
 	stats    Stats
 
-	mainLinks sync.Map     // vnodes.HostID to *link: see mainLink
-	mainConns atomic.Int32 // main links that are connected now
+	mainLinks    sync.Map     // vnodes.HostID to *link: see mainLink
+	choosingMain sync.Mutex   // held to change mainLinks
+	mainConns    atomic.Int32 // main links that are connected now
 
 	links struct {
 		sync.RWMutex
