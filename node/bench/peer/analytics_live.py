@@ -32,7 +32,7 @@ class Usage:
     entries: float
     steps: float  # A seek is not a step.
 
-    def __sub__(self, earlier: "Usage") -> "Usage":
+    def __sub__(self, earlier: Usage) -> Usage:
         return Usage(*(a - b for a, b in zip(astuple(self), astuple(earlier), strict=True)))
 
     @property

@@ -45,7 +45,7 @@ class Rows:
     sums: object
 
     @staticmethod
-    def write(path: Path, count: int, random: bool) -> "Rows":
+    def write(path: Path, count: int, random: bool) -> Rows:
         """Writes about 87 bytes a row. The codes are distinct."""
         key = "(i::hugeint * 6364136223846793005 % 2305843009213693951)::bigint" if random else "i"
         with open_duck() as db:

@@ -17,14 +17,13 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import duckdb
 import duckdb_extension_tpch
 import psycopg
 import trino
 
-T = TypeVar("T")
 Process = subprocess.Popen[bytes]
 Duck = duckdb.DuckDBPyConnection
 Postgres = psycopg.Connection[tuple[Any, ...]]
@@ -52,7 +51,7 @@ def run(*command: object) -> str:
     return done.stdout
 
 
-def until(f: Callable[[], T]) -> T:
+def until[T](f: Callable[[], T]) -> T:
     end = time.time() + 60
     while time.time() < end:
         with contextlib.suppress(psycopg.Error, trino.exceptions.Error, AssertionError):

@@ -56,8 +56,12 @@ const load = m => [
   ['Pending hints', html('span', {title: 'Writes that the node has missed, and that other nodes keep for it'}, m.pending_hints.toLocaleString('en'))],
 ];
 
-// Red is kept for nodes that are gone.
-/** @type {(m: Member, i: number) => Attributes} */
+/**
+ * Red is kept for nodes that are gone.
+ * @param {Member} m
+ * @param {number} i
+ * @returns {Attributes}
+ */
 const paint = (m, i) => gone(m) ? {class: 'down'} : {color: `oklch(${[.58, .76, .66][i % 3]} .12 ${140 + (110 + i * 105) % 170})`};
 
 /**

@@ -54,7 +54,11 @@ export class Refusal extends Error {
   }
 }
 
-/** @type {(error: unknown, status: number) => error is Refusal} */
+/**
+ * @param {unknown} error
+ * @param {number} status
+ * @returns {error is Refusal}
+ */
 export const hasStatus = (error, status) => error instanceof Refusal && error.problem.status === status;
 
 /**
