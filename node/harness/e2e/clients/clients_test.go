@@ -98,6 +98,9 @@ func spark() client {
 	c.folder, c.large, c.env = "spark", true, []string{"PYTHONPATH=" + source}
 	c.tools = append(c.tools, "java", "mvn")
 	c.pins = append(c.pins, "pom.xml")
+	// The connector requires Spark 3.5, which doesn't run on a later Java than 17.
+	javaHome := filepath.Join(source, "../../../../bench/peer/java-home")
+	c.run = append([]string{"sh", "-c", `JAVA_HOME=$("$0" 17) && export JAVA_HOME && exec "$@"`, javaHome}, c.run...)
 	c.install = append(c.install, []string{"mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory={dir}/lib", "-DincludeScope=runtime", "-DexcludeTransitive=true"})
 	return c
 }
@@ -124,12 +127,16 @@ type client struct {
 	large   bool              // left out of -clients smoke: hundreds of megabytes to install
 }
 
+// createVenv uses the Python that the folder's .python-version names. Only a folder whose driver lacks a build for the
+// latest Python has that file.
+const createVenv = `"python$(cat .python-version 2>/dev/null || echo 3)" -m venv --clear venv`
+
 // python is a program that runs in a virtual environment of its own.
 func python(name, program string) client {
 	return client{
 		name: name, folder: "python", tools: []string{"python3"}, pins: []string{"requirements.txt"},
 		install: [][]string{
-			{"python3", "-m", "venv", "{dir}/venv"},
+			{"sh", "-c", createVenv},
 			{"{dir}/venv/bin/pip", "install", "--quiet", "--no-input", "--disable-pip-version-check", "--only-binary", ":all:",
 				"--no-binary", "pure-sasl,pyspark", "-r", "{dir}/requirements.txt"},
 		},
