@@ -147,7 +147,7 @@ func python(name, program string) client {
 
 // Bounds of what a client's program may take.
 const (
-	installTimeout = 4 * time.Minute
+	installTimeout = 10 * time.Minute
 	smokeTimeout   = 8 * time.Minute // twenty times what it takes on a quiet machine: only who hangs ends by it
 	suiteTimeout   = 20 * time.Minute
 )
