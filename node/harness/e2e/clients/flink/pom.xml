@@ -3,6 +3,9 @@
   <groupId>nodedb</groupId>
   <artifactId>flink-copy</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.flink</groupId>
