@@ -284,7 +284,7 @@ func TestPermissionsAndMasks(t *testing.T) {
 	c.want(fmt.Sprint(string(logged), err), `"role":"ann","category":"QUERY","kind":"PROMQL","names":["prometheus.samples"]}`)
 }
 
-// TestBuildInfoNamesTheEngine fails after an upgrade of the module, whose v0.316.0 is Prometheus 3.16.0.
+// TestBuildInfoNamesTheEngine fails after an upgrade of the module, whose v0.317.0 is Prometheus 3.17.0.
 func TestBuildInfoNamesTheEngine(t *testing.T) {
 	module, err := os.ReadFile("../../go.mod")
 	if err != nil {

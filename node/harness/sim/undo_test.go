@@ -43,7 +43,7 @@ func (s story) undo(table string, request undo.UndoRequest) (rows []string) {
 			s.t.Fatal(err)
 		}
 		if r := line.Row; r != nil {
-			brief := fmt.Sprintf("%s %s %s %s %s", r.Action, r.Key, r.Before, r.After, strings.Join(r.Skipped, ","))
+			brief := fmt.Sprintf("%s %s %s %s %s", r.Action, r.Key, []byte(r.Before), []byte(r.After), strings.Join(r.Skipped, ","))
 			rows = append(rows, strings.Join(strings.Fields(strings.ReplaceAll(brief+" "+r.Reason, `"`, "")), " "))
 		} else if line.Summary != nil {
 			slices.Sort(rows)

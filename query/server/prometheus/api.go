@@ -111,7 +111,7 @@ var Endpoints = []Endpoint{
 }
 
 // buildInfo has the release of Prometheus whose engine go.mod names. Clients choose features by it.
-const buildInfo = `{"application":"nodedb","version":"3.16.0","revision":"","branch":"","buildUser":"","buildDate":"",` +
+const buildInfo = `{"application":"nodedb","version":"3.17.0","revision":"","branch":"","buildUser":"","buildDate":"",` +
 	`"goVersion":""}`
 
 func fixed(data string) func(*call, context.Context) error {
