@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -79,6 +80,13 @@ func TestViewsOf06KeepTheirMeaning(t *testing.T) {
 		t.Errorf("the restored view has the owner %q", owner)
 	}
 
+	c.connect("system").do("CREATE DATABASE dumped")
+	dumped := c.connect("dumped")
+	dumped.do("CREATE VIEW address AS\n " + c.connect("shop").do("SELECT pg_get_viewdef('address'::regclass)"))
+	if got := dumped.do("TABLE address"); got != viewsOf06["address"].rows {
+		t.Errorf("from a dump, the view has %q", got)
+	}
+
 	again := t.TempDir()
 	c.mustCommand("backup", again)
 	c.mustCommand("restore", "--as", "second", again, "copy")
@@ -91,5 +99,38 @@ func TestDatabasesInABackupOfVersion16AreFrom06(t *testing.T) {
 	c.exec("CREATE DATABASE shop", "CREATE SCHEMA plain")
 	if catalog := c.catalog(); !isFrom06(catalog, 16, "shop") || isFrom06(catalog, 17, "shop") || isFrom06(catalog, 16, "plain") {
 		t.Error("only the databases of a backup of cluster version 16 are from 0.6.0")
+	}
+}
+
+func TestViewsOf06AreRestoredOnlyAfterTheUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startPostgres(t)
+	c.createDatabaseOf06()
+	catalog := c.catalog()
+	plan, err := planRestore(request{
+		backup: catalog, tables: allTables(catalog), whole: []string{"shop"}, live: schema.Empty(),
+		from06: map[string]bool{"shop": true},
+	})
+	must(t, err)
+	r := &restoring{restorePlan: plan}
+	if before, after := r.checkOldViews(rpc.Version-1), r.checkOldViews(rpc.Version); before == nil || after != nil {
+		t.Errorf("during the upgrade: %v; after it: %v", before, after)
+	}
+}
+
+// Earlier releases stored cdc = true on a materialized view, where it had no effect and is refused now.
+func TestViewWithIgnoredCDCIsRestored(t *testing.T) {
+	t.Parallel()
+	c, place := startCluster(t), t.TempDir()
+	c.exec(oneReplica, "CREATE TABLE ks.t (k int PRIMARY KEY, v int)",
+		"CREATE MATERIALIZED VIEW ks.by_v AS SELECT * FROM ks.t WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)")
+	ignored := schema.Change{Op: schema.AlterView, Keyspace: "ks", Name: "by_v", Options: map[string]string{schema.OptionCDC: "true"}}
+	_, _, err := c.node.Engine().Executor().Cluster().ChangeSchema(t.Context(), &ignored)
+	must(t, err)
+	c.mustCommand("backup", place)
+	c.exec("DROP KEYSPACE ks")
+	c.mustCommand("restore", place)
+	if c.catalog().Keyspaces["ks"].View("by_v") == nil {
+		t.Error("the view is missing")
 	}
 }

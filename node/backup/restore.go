@@ -175,7 +175,7 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 	if r.restorePlan, err = planRestore(asked); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.checkStandby(&ring), r.checkDown(&ring)); err != nil {
+	if err := cmp.Or(r.checkStandby(&ring), r.checkDown(&ring), r.checkOldViews(byte(ring.ClusterVersion))); err != nil {
 		return err
 	}
 	r.files = map[*schema.Table]bool{}

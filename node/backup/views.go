@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -18,6 +19,16 @@ var errOriginalNames = errors.New("with --as, views are restored only together w
 // isFrom06 is Catalog.IsFrom06 for a backup, whose cluster version may be from before the property was stored.
 func isFrom06(c *schema.Catalog, version byte, keyspace string) bool {
 	return c.IsFrom06(keyspace) || c.DatabaseOf(keyspace) != "" && !feature.Meanings07.In(version)
+}
+
+// checkOldViews refuses views of release 0.6.0 while a node may run a release that would give them another meaning.
+func (r *restoring) checkOldViews(clusterVersion byte) error {
+	isOld := func(statement string) bool { return strings.Contains(statement, schema.CQLInputMark) }
+	if feature.InputMarks.In(clusterVersion) || !slices.ContainsFunc(r.after, isOld) {
+		return nil
+	}
+	return errors.New("the backup has views from release 0.6.0, which keep their meaning only once the upgrade of this " +
+		"cluster is finished: upgrade all nodes, run nodedb upgrade finish, and restore again")
 }
 
 // createSQLViews plans the views of SQL in the restored keyspaces, in as many passes as they read each other. Those that

@@ -300,5 +300,8 @@ func (c catalogBinder) View(x *eval.Run, k *schema.Keyspace, name string) (v pgc
 		}
 		v.Query = "SELECT * FROM (" + v.Query + "\n) " + eval.QuoteIdent(name) + " (" + strings.Join(columns, ", ") + ")"
 	}
+	if schema.HasCQLInput(k.SQLViews[name], b.schema.Catalog.IsFrom06(k.Name)) { // so that a dump keeps the meaning
+		v.Query = schema.CQLInputMark + " " + v.Query
+	}
 	return v
 }

@@ -11,10 +11,10 @@ import (
 // database says so for all of its views. A comment after the first token of a definition says otherwise for one view:
 //
 //	AS /* input: postgresql */ SELECT …   a later view in a database with the property
-//	AS /* input: cql */ SELECT …          a view of 0.6.0 that a restore or DESCRIBE has copied, since no statement sets the property
+//	AS /* input: cql */ SELECT …          a view of 0.6.0 that a restore, DESCRIBE or a dump has copied, since no statement sets the property
 const (
-	postgresInputMark = " /* input: postgresql */"
-	cqlInputMark      = " /* input: cql */"
+	postgresInputMark = "/* input: postgresql */"
+	CQLInputMark      = "/* input: cql */"
 )
 
 // compatibility06 is that property. It is stored as a setting, but sessions and statements don't see it.
@@ -32,8 +32,8 @@ func (c *Catalog) IsFrom06(keyspace string) bool {
 // cutMark returns a view's definition without its mark, and the mark or "".
 func cutMark(definition string) (plain, mark string) {
 	at := markPosition(definition)
-	for _, mark := range []string{postgresInputMark, cqlInputMark} {
-		if rest, found := strings.CutPrefix(definition[at:], mark); found {
+	for _, mark := range []string{postgresInputMark, CQLInputMark} {
+		if rest, found := strings.CutPrefix(strings.TrimLeft(definition[at:], " \r\n"), mark); found {
 			return definition[:at] + rest, mark
 		}
 	}
@@ -49,7 +49,7 @@ func markPosition(definition string) int {
 
 func withMark(plain, mark string) string {
 	at := markPosition(plain)
-	return plain[:at] + mark + plain[at:]
+	return plain[:at] + " " + mark + plain[at:]
 }
 
 // Unmarked returns a view's definition without its mark.
@@ -61,7 +61,7 @@ func Unmarked(definition string) string {
 // HasCQLInput reports whether a stored view reads texts as CQL does. from06 is IsFrom06 of its keyspace.
 func HasCQLInput(definition string, from06 bool) bool {
 	_, mark := cutMark(definition)
-	return mark == cqlInputMark || mark == "" && from06
+	return mark == CQLInputMark || mark == "" && from06
 }
 
 // DefinitionToStore returns what a keyspace stores for the definition in a CREATE VIEW.

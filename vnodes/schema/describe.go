@@ -305,6 +305,8 @@ func (o *TableOptions) literal(name string) string {
 	switch {
 	case def.isMap, (name == OptionCDC || name == OptionOrdered) && isMapText(o.Option(name)):
 		return mapLiteral(o.Map(name))
+	case name == OptionCDC: // a log has the map, and a stored true never had an effect
+		return "false"
 	case def.quoted:
 		return types.QuoteString(o.Option(name))
 	}

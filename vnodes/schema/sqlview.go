@@ -28,7 +28,7 @@ func (c *Catalog) SQLView(keyspace, name string) string {
 func (k *Keyspace) CreateSQLView(name string, from06 bool) string {
 	definition := Unmarked(k.SQLViews[name])
 	if HasCQLInput(k.SQLViews[name], from06) {
-		definition = withMark(definition, cqlInputMark)
+		definition = withMark(definition, CQLInputMark)
 	}
 	return "CREATE VIEW " + types.QuoteName(k.Name) + "." + types.QuoteName(name) + " " + definition + ";"
 }

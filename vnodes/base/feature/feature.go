@@ -12,6 +12,7 @@ func (f Feature) In(version byte) bool { return version >= byte(f) }
 // line only if code asks first.
 const (
 	PastColumnMarks Feature = 20 // paging states of AS OF that notice other columns for gocql 1.x
+	InputMarks      Feature = 20 // a view of release 0.6.0 keeps its meaning in any database
 )
 
 // What decides the meaning of stored entries of the metadata log, and of backups. These stay for good.
