@@ -117,8 +117,11 @@ func TestLaterRoundsAreNotSeenInPart(t *testing.T) {
 			bubble(t, 3, 3, func(t *testing.T, c *testCluster) {
 				c.kill(1)
 				var place byte
+				var at uint64
 				c.nodes[2].ahead(verb, 4, func() {
-					at, others := microsIn(0), []int{0, 1}
+					// A random pause before a retry may be too short for the clock to pass the ballots so far.
+					at = max(microsIn(0), at+100)
+					others := []int{0, 1}
 					c.decided(at, place, others, others)
 					c.decided(at+1, place+1, others, others)
 					c.nodes[2].store.Apply([]row.Mutation{mutation("k", place+1, "other", int64(at+1))}, func(error) {})

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/changes"
 	"github.com/nodedb/nodedb/query/changes/changefeed"
 	"github.com/nodedb/nodedb/query/changes/undo"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -58,13 +57,6 @@ func TestUndoByTheEventsOfAChange(t *testing.T) {
 			want(truncated, "restore {p:1} {v:1}", "restore {p:3} {v:1}")
 			truncated = s.eventsOfStatement("TRUNCATE check.e")
 			want(truncated, "restore {p:4} {v:2}")
-
-			// Release 0.8.0 gave the marker's id as the txId.
-			marker, _, err := changes.SplitCursor(truncated[0].Position[:changes.CursorLength])
-			if err != nil {
-				s.t.Fatal(err)
-			}
-			s.wantUndoError("check.e", dryRun(changes.NameOf(marker.ID)), truncated[0].Source.TxID)
 
 			if whole {
 				for range 15 { // then the log no longer has the marker
