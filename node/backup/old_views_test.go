@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/gossip/rpc"
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -113,7 +113,7 @@ func TestViewsOf06AreRestoredOnlyAfterTheUpgrade(t *testing.T) {
 	})
 	must(t, err)
 	r := &restoring{restorePlan: plan}
-	if before, after := r.checkOldViews(rpc.Version-1), r.checkOldViews(rpc.Version); before == nil || after != nil {
+	if before, after := r.checkOldViews(metalog.PreviousVersion), r.checkOldViews(metalog.EntryVersion); before == nil || after != nil {
 		t.Errorf("during the upgrade: %v; after it: %v", before, after)
 	}
 }

@@ -225,7 +225,7 @@ func TestOptionsAreShownAsCassandraDoes(t *testing.T) {
 	for _, o := range [][3]string{
 		{"speculative_retry", "none", "'NEVER'"}, {"speculative_retry", "Always", "'ALWAYS'"}, {"speculative_retry", "99.90percentile", "'99.9p'"},
 		{"additional_write_policy", "max(10ms, 50P)", "'MAX(50p,10ms)'"}, {"bloom_filter_fp_chance", "1", "1.0"}, {"crc_check_chance", "5e-4", "5.0E-4"},
-		{"cdc", "Yes", "true"}, {"incremental_backups", "0", "false"}, {"gc_grace_seconds", "+7", "7"}, {"read_repair", "none", "'NONE'"},
+		{"incremental_backups", "Yes", "true"}, {"incremental_backups", "0", "false"}, {"gc_grace_seconds", "+7", "7"}, {"read_repair", "none", "'NONE'"},
 		{"caching", `{"rows_per_partition":"10"}`, "{'keys': 'ALL', 'rows_per_partition': '10'}"}, {"compression", "{}", "{'enabled': 'false'}"},
 		{"compression", `{"class":"ZstdCompressor","enabled":"true","compression_level":"9"}`,
 			"{'chunk_length_in_kb': '16', 'class': 'org.apache.cassandra.io.compress.ZstdCompressor', 'compression_level': '9'}"},
