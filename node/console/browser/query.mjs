@@ -15,6 +15,7 @@ export function helpers(context) {
 
   async function type(text) {
     await editor.press('Control+a');
+    await editor.press('Delete');
     await page.keyboard.insertText(text);
   }
   async function run(text, says, key = 'Control+Enter') {
