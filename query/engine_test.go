@@ -534,3 +534,9 @@ func TestSchemaChangeCarriesTheWarning(t *testing.T) {
 		}
 	}
 }
+
+func (c *cache) len() int {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return len(c.mu.statements)
+}

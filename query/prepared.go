@@ -131,9 +131,3 @@ func (c *cache) evict() {
 		c.drop(e.id)
 	}
 }
-
-func (c *cache) len() int {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return len(c.mu.statements)
-}

@@ -49,7 +49,7 @@ func TestRefusedLevels(t *testing.T) {
 	}{
 		{NewWrite, Serial, ErrLevelRefused}, {NewWrite, LocalSerial, ErrLevelRefused}, {NewWrite, 11, ErrUnknownLevel}, {NewWrite, Any, nil},
 		{NewRead, Any, ErrLevelRefused}, {NewRead, 99, ErrUnknownLevel}, {NewRead, Serial, nil}, {NewRead, EachQuorum, nil},
-		{NewSerial, Quorum, ErrLevelRefused}, {NewSerial, Serial, nil},
+		{newSerial, Quorum, ErrLevelRefused}, {newSerial, Serial, nil},
 	} {
 		if _, err := c.make(c.l, r, rep, "a"); !errors.Is(err, c.err) || (err == nil) != (c.err == nil) {
 			t.Errorf("%v: %v, want %v", c.l, err, c.err)
@@ -217,7 +217,7 @@ func TestTrackerAgainstTwin(t *testing.T) {
 		case l != Any && rapid.Bool().Draw(t, "read"):
 			tr, err = NewRead(l, r, rep, "a")
 		case l.IsSerial():
-			tr, err = NewSerial(l, r, rep, "a")
+			tr, err = newSerial(l, r, rep, "a")
 		default:
 			tr, err = NewWrite(l, r, rep, "a")
 		}
@@ -323,4 +323,12 @@ func meets(make func(Level, *vnodes.Replicas, vnodes.Replication, string) (*Trac
 		}
 	}
 	return tr.Met()
+}
+
+func newSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) (*Tracker, error) {
+	t := new(Tracker)
+	if err := t.StartSerial(l, r, rep, localDC); err != nil {
+		return nil, err
+	}
+	return t, nil
 }

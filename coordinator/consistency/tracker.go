@@ -72,16 +72,8 @@ func (t *Tracker) StartWrite(l Level, r *vnodes.Replicas, rep vnodes.Replication
 	return nil
 }
 
-// NewSerial tracks a round of a lightweight transaction among all of r.All(), at SERIAL or LOCAL_SERIAL.
-func NewSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) (*Tracker, error) {
-	t := new(Tracker)
-	if err := t.StartSerial(l, r, rep, localDC); err != nil {
-		return nil, err
-	}
-	return t, nil
-}
-
-// StartSerial is to NewSerial what StartWrite is to NewWrite.
+// StartSerial tracks a round of a lightweight transaction among all of r.All(), at SERIAL or LOCAL_SERIAL. The tracker
+// must not be copied or moved from then on.
 func (t *Tracker) StartSerial(l Level, r *vnodes.Replicas, rep vnodes.Replication, localDC string) error {
 	if !l.IsSerial() {
 		return fmt.Errorf("%w: a lightweight transaction requires SERIAL or LOCAL_SERIAL, not %s", ErrLevelRefused, l)

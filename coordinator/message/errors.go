@@ -19,8 +19,7 @@ func Moved(err error) (epoch uint64, ok bool) {
 
 // IsTimeout reports whether a replica's outcome is unknown rather than refused.
 func IsTimeout(err error) bool {
-	var re *rpc.RemoteError
-	if errors.As(err, &re) {
+	if re, ok := errors.AsType[*rpc.RemoteError](err); ok {
 		return re.Code == rpc.CodeExpired
 	}
 	return errors.Is(err, rpc.ErrTimeout) || errors.Is(err, rpc.ErrUnreachable) || errors.Is(err, rpc.ErrClosed)

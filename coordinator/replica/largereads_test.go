@@ -62,10 +62,9 @@ func TestLargeReadsWaitForMemory(t *testing.T) {
 				var answered atomic.Int32
 				for range 64 {
 					all.Go(func() {
-						var timeout *coordinator.Timeout
 						if _, err := asked.read(c.level, "large"); err == nil {
 							answered.Add(1)
-						} else if !errors.As(err, &timeout) {
+						} else if _, ok := errors.AsType[*coordinator.Timeout](err); !ok {
 							t.Error(err)
 						}
 					})
@@ -114,10 +113,9 @@ func TestPagesThatWaitForOtherReplicasAreCharged(t *testing.T) {
 		}
 		answered := 0
 		for range cap(failures) {
-			var overloaded *coordinator.Overloaded
 			if err := <-failures; err == nil {
 				answered++
-			} else if !errors.As(err, &overloaded) {
+			} else if _, ok := errors.AsType[*coordinator.Overloaded](err); !ok {
 				t.Error(err)
 			}
 		}

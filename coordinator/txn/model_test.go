@@ -133,7 +133,10 @@ func newModel(mistake string) *model {
 				m.owners[ring][part] |= 1 << owner.ID[0]
 			}
 			for acks := range 1 << modelReplicas {
-				t, _ := consistency.NewSerial(consistency.Serial, &owners, vnodes.Replication{Factor: len(owners.Old)}, "dc1")
+				t := new(consistency.Tracker)
+				if err := t.StartSerial(consistency.Serial, &owners, vnodes.Replication{Factor: len(owners.Old)}, "dc1"); err != nil {
+					panic(err)
+				}
 				for _, owner := range owners.All() {
 					if acks&(1<<owner.ID[0]) != 0 {
 						t.Ack(owner.ID)

@@ -67,11 +67,9 @@ func (w *Workload) Start(ctx context.Context) {
 			w.writers = append(w.writers, &writer{id: i})
 		}
 		wr := w.writers[i]
-		w.running.Add(1)
-		go func() {
-			defer w.running.Done()
+		w.running.Go(func() {
 			w.run(ctx, wr)
-		}()
+		})
 	}
 }
 

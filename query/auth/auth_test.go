@@ -43,8 +43,7 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func refusal(err error) string {
-	var e *wire.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e.Message
 	}
 	return ""

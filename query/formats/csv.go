@@ -202,11 +202,11 @@ func (r *CSVReader) split() (bad string) {
 // misplacedQuote reports whether an unquoted field has a quote that would open a field, or be escaped, in another
 // dialect. Any other quote is an ordinary character, as in 5" pipe.
 func misplacedQuote(field string) bool {
-	at := strings.IndexByte(field, '"')
-	if at < 0 {
+	before, _, ok := strings.Cut(field, "\"")
+	if !ok {
 		return false
 	}
-	before := strings.TrimRight(field[:at], " ")
+	before = strings.TrimRight(before, " ")
 	return before == "" || strings.IndexByte(",;|\t\\", before[len(before)-1]) >= 0
 }
 

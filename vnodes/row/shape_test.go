@@ -2,6 +2,7 @@ package row
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -58,12 +59,7 @@ func TestShape(t *testing.T) {
 }
 
 func contains(list []ColumnID, c ColumnID) bool {
-	for _, o := range list {
-		if o == c {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, c)
 }
 
 // TestViewLiveAt: a view and its index agree about every row.

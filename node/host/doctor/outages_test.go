@@ -82,12 +82,12 @@ func TestExposuresGroupEqualKeyspaces(t *testing.T) {
 
 // answered reports whether a request succeeds when exactly some of the replicas answer it.
 func answered(level consistency.Level, dc string, set *vnodes.Replicas, rep vnodes.Replication, up func(*vnodes.Node) bool) bool {
-	start := consistency.NewWrite
+	tracker := new(consistency.Tracker)
+	start := tracker.StartWrite
 	if level.IsSerial() {
-		start = consistency.NewSerial
+		start = tracker.StartSerial
 	}
-	tracker, err := start(level, set, rep, dc)
-	if err != nil {
+	if err := start(level, set, rep, dc); err != nil {
 		panic(err)
 	}
 	for _, n := range set.All() {

@@ -44,7 +44,7 @@ func (s *snapshot) merge(t *cells.Table) (*merger, error) {
 		return c.Type
 	}
 	for _, name := range s.files {
-		opened, err := sstable.OpenAs(name, userType)
+		opened, err := sstable.Open(name, userType)
 		if err == nil {
 			f := &file{File: opened}
 			g.all = append(g.all, f)

@@ -312,8 +312,7 @@ func describeError(err error) string {
 	if e, ok := errors.AsType[sqlError](err); ok {
 		return fmt.Sprintf("%s (SQLSTATE %s)", err.Error(), e.state)
 	}
-	var e *wire.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return fmt.Sprintf("%s (%s, 0x%04x)", err.Error(), e.Code, int32(e.Code))
 	}
 	if errors.Is(err, context.Canceled) {

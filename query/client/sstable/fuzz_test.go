@@ -32,7 +32,7 @@ type sample struct {
 
 // contentOf reads a whole SSTable and returns a hash of what it holds.
 func contentOf(path string) (string, error) {
-	f, err := Open(path)
+	f, err := Open(path, asInHeader)
 	if err != nil {
 		return "", err
 	}
@@ -66,7 +66,7 @@ func loadSamples(f *testing.F) (all []sample) {
 				s.parts[part] = content
 			}
 		}
-		file, err := Open(path)
+		file, err := Open(path, asInHeader)
 		if err != nil {
 			f.Fatal(err)
 		}

@@ -102,14 +102,9 @@ func openHeader(path string) (*File, error) {
 	return f, nil
 }
 
-// Open opens an SSTable by the path of its …-Data.db.
-func Open(path string) (*File, error) {
-	return OpenAs(path, func(c Column) *types.Type { return c.Type })
-}
-
-// OpenAs is Open for a caller that knows the table. userType returns the type of a column that the header gives as a
+// Open opens an SSTable by the path of its …-Data.db. userType returns the type of a column that the header gives as a
 // user type that is not frozen: Cassandra 3 writes frozen ones in the same way.
-func OpenAs(path string, userType func(Column) *types.Type) (*File, error) {
+func Open(path string, userType func(Column) *types.Type) (*File, error) {
 	f, err := openHeader(path)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // testdata/snapshot is of Cassandra 5.0.6: nodetool snapshot after data1.cql, data2.cql and data3.cql, with a nodetool flush behind each. node/harness/e2e/imports.TestImportFolder
@@ -27,7 +29,7 @@ func snapshotFiles(t *testing.T) (all []string) {
 }
 
 func readAll(path string) (partitions, rows int, err error) {
-	f, err := Open(path)
+	f, err := Open(path, asInHeader)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -100,8 +102,10 @@ func TestDamage(t *testing.T) {
 // What isn't read yet says so, and what to do.
 func TestFormats(t *testing.T) {
 	for _, name := range []string{"la-1-big-Data.db", "pa-7-big-Data.db"} {
-		if _, err := Open(name); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), name[:2]) || !strings.Contains(err.Error(), "import from the running cluster") {
+		if _, err := Open(name, asInHeader); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), name[:2]) || !strings.Contains(err.Error(), "import from the running cluster") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
+
+func asInHeader(c Column) *types.Type { return c.Type }

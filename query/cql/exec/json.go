@@ -58,8 +58,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 
 // jsonProblem is why a document isn't an object, without Go's names for things.
 func jsonProblem(err error) string {
-	var wrong *json.UnmarshalTypeError
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return "an object such as {\"column\": value} is expected, not " + wrong.Value
 	}
 	return err.Error()

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -121,12 +122,7 @@ func untypedTerm(e cql.Expr) bool {
 
 // isCollection reports whether a type is one of some kinds.
 func kindOf(t *types.Type, kinds ...types.Kind) bool {
-	for _, k := range kinds {
-		if t.Kind == k {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(kinds, t.Kind)
 }
 
 func init() {

@@ -449,10 +449,8 @@ func (w *Where) fixed(col *schema.Column) bool {
 	}
 	for i := range w.Clustering {
 		r := &w.Clustering[i]
-		for _, o := range r.Columns {
-			if o == col {
-				return r.Relations[0].Op == cql.Eq
-			}
+		if slices.Contains(r.Columns, col) {
+			return r.Relations[0].Op == cql.Eq
 		}
 	}
 	return w.fixesKey(col)

@@ -72,9 +72,7 @@ func keyspaceRows(e *emitter) error {
 		if !strings.Contains(k.Class, ".") {
 			replication["class"] = classPrefix + k.Class
 		}
-		for name, value := range k.Options {
-			replication[name] = value
-		}
+		maps.Copy(replication, k.Options)
 		return e.row(fields{"keyspace_name": text(k.Name), "durable_writes": boolean(k.DurableWrites), "replication": textMap(replication)})
 	})
 }

@@ -322,11 +322,11 @@ func (r *reading) date(s string) error {
 }
 
 func (r *reading) number(s string) error {
-	point := strings.IndexByte(s, '.')
+	hasPoint := strings.Contains(s, ".")
 	switch {
-	case point >= 0 && r.seen&hasDate == 0:
+	case hasPoint && r.seen&hasDate == 0:
 		return r.date(s)
-	case point >= 0 || r.seen&hasDate == hasDate:
+	case hasPoint || r.seen&hasDate == hasDate:
 		return r.packedClock(s)
 	case len(s) >= 6 && (r.seen&hasDate == 0 || r.seen&hasClock == 0):
 		year, rest := s[:len(s)-4], s[len(s)-4:]

@@ -280,11 +280,9 @@ func get(h http.HandlerFunc) http.Handler { return only(h, http.MethodGet, http.
 // only answers other methods 405.
 func only(h http.HandlerFunc, methods ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for _, m := range methods {
-			if r.Method == m {
-				h(w, r)
-				return
-			}
+		if slices.Contains(methods, r.Method) {
+			h(w, r)
+			return
 		}
 		w.Header().Set("Allow", methods[0])
 		refuse(w, problemf(http.StatusMethodNotAllowed, wire.CodeProtocol, "%s does not support the method %s; use %s", r.URL.Path, r.Method, methods[0]))
