@@ -170,7 +170,7 @@ func TestAnOldProposalIsRefusedWhereRoundsWereForgotten(t *testing.T) {
 func TestConditionalWritesWhileRoundsAreForgotten(t *testing.T) {
 	testscale.RequireCIOrRace(t)
 	forgotten := 0
-	for seed := range uint64(36) {
+	for seed := range uint64(72) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, 4, 3, func(t *testing.T, c *testCluster) {
 				done := make(chan struct{})
