@@ -120,7 +120,7 @@ func untypedTerm(e cql.Expr) bool {
 	return false
 }
 
-// isCollection reports whether a type is one of some kinds.
+// kindOf reports whether a type is one of some kinds.
 func kindOf(t *types.Type, kinds ...types.Kind) bool {
 	return slices.Contains(kinds, t.Kind)
 }

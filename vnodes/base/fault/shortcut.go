@@ -208,6 +208,7 @@ func (s *Shortcut) Reset() {
 //	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              rows that are packed without a sort
 //	vnodes/types             TestSmallNumbersAgreeWithBigOnes                varints and decimals of 64 bits
 //	vnodes/types             TestTextsInKeysAreReadInPlaceAsByCopy           texts without escapes in keys
+//	vnodes/types/jsontree    TestStringsWithoutEscapesAreReadAsOthersAre     JSON strings without escapes
 //	vnodes/vector/vecmath    TestDotEqualsThePortableCode                    SIMD
 //	vnodes/vector/vecmath    TestSumsEqualThePortableCode                    SIMD
 //	vnodes/vector/vecmath    TestAboveEqualsThePortableCode                  SIMD
