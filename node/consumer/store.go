@@ -95,7 +95,8 @@ func (t *TableStore) Load(ctx context.Context) (string, error) {
 	rows, err := t.query(ctx, read, t.Table, t.Name)
 	if isMissing(err) {
 		_, err = t.query(ctx, "CREATE TABLE IF NOT EXISTS "+t.table()+" (table_name text, name text, resume_from text, "+
-			"saved_at timestamp, PRIMARY KEY (table_name, name)) WITH comment = 'The positions of nodedb changes'")
+			"saved_at timestamp, PRIMARY KEY (table_name, name)) WITH comment = 'The positions of nodedb changes' "+
+			"AND transactional_mode = 'off'")
 		if err == nil {
 			rows, err = t.query(ctx, read, t.Table, t.Name)
 		}
@@ -140,8 +141,8 @@ func (t *TableStore) positionNow(ctx context.Context) (string, error) {
 
 // Save implements Store.
 func (t *TableStore) Save(ctx context.Context, position string) error {
-	update := "UPDATE " + t.table() + " SET resume_from = ?, saved_at = toTimestamp(now()) WHERE table_name = ? AND name = ?"
-	_, err := t.query(ctx, update, position, t.Table, t.Name)
+	insert := "INSERT INTO " + t.table() + " (resume_from, saved_at, table_name, name) VALUES (?, toTimestamp(now()), ?, ?)"
+	_, err := t.query(ctx, insert, position, t.Table, t.Name)
 	return withAdvice(err)
 }
 

@@ -74,6 +74,9 @@ type Rules uint64
 // Has reports whether a rule is in the set.
 func (r Rules) Has(rule Rule) bool { return r&(1<<rule) != 0 }
 
+// With returns the set with a further rule.
+func (r Rules) With(rule Rule) Rules { return r | 1<<rule }
+
 // cells is Table by interface, language and namespace.
 var cells = func() (all [Postgres + 1][SQL + 1][Database + 1]Rules) {
 	for rule, row := range Table {
@@ -98,8 +101,45 @@ func (c Client) Rules(s *settings.Session) Rules {
 }
 
 // OfSession returns the rules of the SQL that is bound with these settings. Replicas and stored texts know no more of
-// a client than that.
-func OfSession(s *settings.Session) Rules { return Client{InterfaceOf(s), SQL}.Rules(s) }
+// a client than that. Without a table, a PostgreSQL client gets PostgreSQL's casts.
+func OfSession(s *settings.Session) Rules {
+	r := Client{InterfaceOf(s), SQL}.Rules(s)
+	if r.Has(PostgresTypes) {
+		return r.With(PostgresCasts)
+	}
+	return r
+}
+
+// ofTables has all rules of tables.
+const ofTables = ^Rules(1<<FirstOfTables - 1)
+
+// In returns the set with the rules of tables that hold in a keyspace. For nil, the set stays as it is.
+func (r Rules) In(k *schema.Keyspace) Rules {
+	switch {
+	case k == nil:
+		return r
+	case k.Place.Database != "":
+		return r&^ofTables | For(Client{}, Database)&ofTables
+	case k.SQL:
+		return r&^ofTables | For(Client{}, Schema)&ofTables
+	}
+	return r &^ ofTables
+}
+
+// Over is In for the tables of a statement: a rule holds if it holds for one of them. System tables don't count.
+func (r Rules) Over(catalog *schema.Catalog, tables ...*schema.Table) Rules {
+	var all Rules
+	found := false
+	for _, t := range tables {
+		if k := catalog.Keyspaces[t.Keyspace]; k != nil && !t.Virtual {
+			all, found = all|r.In(k), true
+		}
+	}
+	if !found {
+		return r
+	}
+	return all
+}
 
 // In reports whether a rule of tables holds in a keyspace, which may be nil.
 func (r Rule) In(k *schema.Keyspace) bool {

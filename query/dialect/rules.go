@@ -3,21 +3,17 @@ package dialect
 // Rule is one way in which a statement has PostgreSQL's meaning instead of Cassandra's. Table describes each.
 type Rule uint8
 
-// The rules of statements depend on the client, and on the database that its session has entered. A plan carries them.
+// The rules of statements depend on the client, and on the database that its session has entered. They decide what the
+// client may send and how results look, but never what is stored or which rows match. A plan carries them.
 const (
 	SQLFirst Rule = iota
 	SQLFallback
 	SQLDefinitions
 	SQLWrites
-	PostgresTypes
-	NoUpserts
 	SQLComments
+	PostgresTypes
 	SQLTimestamps
-	TransactionTime
-	PaddedCharacters
-	PostgresColumnNames
-	PostgresInput
-	PostgresFunctionErrors
+	PostgresNames
 	TruncatedNames
 
 	// The rules of tables depend only on the table's keyspace: see Rule.In and Rule.On.
@@ -36,9 +32,13 @@ const (
 	EqualZeros
 	DependentViews
 	QuotedNames
+	SQLConstants
+	PostgresCasts
+	PostgresInput
+	TransactionTime
+	PaddedCharacters
 	Microseconds
 	ExactTypes
-	EqualZerosInCQL
 	KeyOrder
 	Collations
 	DeclaredNames
@@ -63,14 +63,12 @@ var (
 	speaksSQL    = append([]Client{{Shell, Auto}, {Postgres, Auto}}, choseSQL...)
 	choseSQL     = append([]Client{{Driver, SQL}, {Direct, SQL}}, sqlSessions...)
 	sqlSessions  = []Client{{Shell, SQL}, {Postgres, SQL}}
-	allSessions  = append([]Client{{Shell, Auto}, {Postgres, Auto}}, sqlSessions...)
 	postgresPort = []Client{{Postgres, Auto}, {Postgres, SQL}}
 )
 
 // Table has all rules. It generates docs/reference/dialects.md, and TestEveryDialectRule in package sqlsession runs each
 // rule for each client in each namespace.
 //
-// An INSERT overwrites a row unless StrictWrites holds for its table, and either SQL has read it or NoUpserts holds.
 // Drivers lack SQLWrites because they put writes into batches, route them by key, and retry them.
 var Table = [...]Row{
 	SQLFirst: {choseSQL, Keyspace, "SQL answers a `SELECT`, and writes may have PostgreSQL's syntax",
@@ -79,27 +77,15 @@ var Table = [...]Row{
 		"`ALLOW FILTERING`. With `auto`, an `UPDATE` or `DELETE` requires a complete primary key", "CQL's refusal stands"},
 	SQLDefinitions: {speaksSQL, Keyspace, "any DDL that CQL refuses is read as PostgreSQL's, in any keyspace",
 		"only in schemas and databases, or by the rule above"},
-	SQLWrites: {sqlSessions, Keyspace, "a write that is valid in both languages runs as SQL, and reports its row count",
-		"it runs as CQL"},
+	SQLWrites: {sqlSessions, Keyspace, "`UPDATE` and `DELETE` report their row count, and a value that SQL refuses is an error",
+		"a write that is valid CQL has no result"},
+	SQLComments: {speaksSQL, Keyspace, "`//` inside a statement is a syntax error", "it begins a comment"},
 	PostgresTypes: {postgresPort, Keyspace, "computed values have PostgreSQL's types: `1 + 1` is an `integer`",
-		"numbers have 64 bits"},
-	NoUpserts: {sqlSessions, Database, "on a transactional table, a write with CQL's syntax, such as `USING TTL`, is " +
-		"strict too, also with `IF` and in a CQL batch or transaction",
-		"CQL's `INSERT` overwrites, with a warning in a schema or database, and its `UPDATE` creates the row"},
-	SQLComments: {allSessions, Database, "`//` inside a statement is a syntax error",
-		"it begins a comment, with a warning to PostgreSQL clients"},
+		"integers have 64 bits"},
 	SQLTimestamps: {sqlSessions, Database, "a query with CQL's syntax, such as `PER PARTITION LIMIT`, " +
 		"returns timestamps", "a database's timestamps are microseconds in a `bigint`"},
-	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",
-		"the start of the statement, in milliseconds"},
-	PaddedCharacters: {everyone, Database, "`char(n)` is padded in results and for `LIKE`",
-		"it has no trailing spaces"},
-	PostgresColumnNames: {everyone, Database, "computed columns have PostgreSQL's names by default",
-		"they are named by their text"},
-	PostgresInput: {everyone, Database, "SQL reads a text as PostgreSQL does: `'0x41'` is a `bytea` of four bytes",
-		"CQL's forms count too: `'0x41'` is one byte, and `'20240102030405'` counts milliseconds"},
-	PostgresFunctionErrors: {everyone, Database, "an unknown function gets PostgreSQL's error message",
-		"it gets CQL's"},
+	PostgresNames: {everyone, Database, "computed columns have PostgreSQL's names, and unknown functions its error message",
+		"they have CQL's"},
 	TruncatedNames: {sqlSessions, Database, "a name is truncated to 63 bytes, unless something has the whole name",
 		"it is kept whole"},
 
@@ -109,8 +95,8 @@ var Table = [...]Row{
 		"they require `transactional_mode`"},
 	TransactionalDDL: {everyone, Schema, "`ROLLBACK` undoes `CREATE TABLE`",
 		"it takes effect at once"},
-	StrictWrites: {everyone, Schema, "SQL's writes are strict: `INSERT` refuses a key that a transactional table has, " +
-		"and `UPDATE` creates no row", "`INSERT` overwrites, and `UPDATE` of constants by key creates the row"},
+	StrictWrites: {everyone, Schema, "`INSERT` refuses a key that a transactional table has, and `UPDATE` creates no row, " +
+		"unless they have `USING UPSERT`", "`INSERT` overwrites, and `UPDATE` of constants by key creates the row"},
 	NotNullRows: {everyone, Schema, "on a transactional table or with `IF`, `NOT NULL` also holds for the row that " +
 		"CQL's `UPDATE`, TTL or timestamp leaves", "it refuses only the nulls that a statement writes"},
 	MovableKeys: {everyone, Schema, "`UPDATE` can change a primary key",
@@ -125,18 +111,26 @@ var Table = [...]Row{
 		"by the key, then by name"},
 	SQLColumnTypes: {everyone, Schema, "`float` has 64 bits, `timestamp` has no time zone, and lists are arrays",
 		"they are CQL's types"},
-	EqualZeros: {everyone, Schema, "`-0` equals `0` in keys that SQL writes, and in `CHECK`",
+	EqualZeros: {everyone, Schema, "`-0` equals `0` in keys and in `CHECK`",
 		"they differ"},
 	DependentViews: {everyone, Schema, "a view follows the renaming of its table",
 		"the renaming is refused"},
 	QuotedNames: {everyone, Schema, "tables, indexes, views, sequences and enums can have any name in double quotes",
 		"only letters, digits and underscores"},
+	SQLConstants: {everyone, Schema, "a constant has SQL's value in CQL too: `7/2` is 3, and `'20240102'` is a date in 2024",
+		"it has CQL's, and a write that would run as SQL is refused if the two differ"},
+	PostgresCasts: {everyone, Schema, "`real` is computed in 32 bits, `round` of an integer is a `double precision`, and " +
+		"`::timestamp` ignores an offset", "`real` is computed in 64 bits, `round` keeps integers, and the offset counts"},
+	PostgresInput: {everyone, Database, "SQL reads a text as PostgreSQL does: `'0x41'` is a `bytea` of four bytes",
+		"CQL's forms count too: `'0x41'` is one byte, and `'20240102030405'` counts milliseconds"},
+	TransactionTime: {everyone, Database, "`now()` is the start of the transaction, in microseconds",
+		"the start of the statement, in milliseconds"},
+	PaddedCharacters: {everyone, Database, "`char(n)` is padded in results and for `LIKE`",
+		"it has no trailing spaces"},
 	Microseconds: {everyone, Database, "new timestamp columns keep microseconds, and are `bigint` to CQL",
 		"they keep milliseconds"},
 	ExactTypes: {everyone, Database, "new `json`, `interval` and `inet` columns keep values as PostgreSQL does",
 		"`json` is `jsonb`, an interval has one sign, and `::ffff:10.0.0.1` is `10.0.0.1`"},
-	EqualZerosInCQL: {everyone, Database, "CQL too writes and finds `-0` as `0` in keys and unique columns",
-		"they differ in CQL"},
 	KeyOrder: {everyone, Database, "the primary key serves ranges and `ORDER BY`",
 		"only its clustering columns do"},
 	Collations: {everyone, Database, "a column can have the collation of a language",

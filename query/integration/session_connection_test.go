@@ -81,6 +81,9 @@ func outcome(text string, res *query.Result) string {
 	if res != nil && len(res.Columns) > 0 && res.Columns[0].Name == "type_of" {
 		return eval.TypeName(res.Columns[0].Type)
 	}
+	if res != nil && res.RowCount == 1 && strings.HasSuffix(text, "-- count") {
+		return "counted"
+	}
 	if res == nil || res.RowCount == 0 || !res.Columns[0].Type.IsText() {
 		return statementKind.FindString(strings.Replace(text, " TEMP", "", 1))
 	}

@@ -39,7 +39,7 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 		return ddl.Prepare(text, parsed, s, keyspace)
 	}
 	inSchema := ddl.InSQLSchema(parsed, s, keyspace)
-	spelling := ddl.SpellingOf(parsed, speaksSQL)
+	spelling := ddl.SpellingOf(parsed)
 	sqlFirst := inSchema && spelling != ddl.CQLOptions ||
 		speaksSQL && (spelling == ddl.PostgreSQLOptions || ddl.IsFurtherOnPath(parsed, s, keyspace))
 	if bad == nil && parsed.Refusal == nil &&
@@ -47,8 +47,8 @@ func (st *Statement) planDDL(asCQL func() (*plan.Plan, error)) (*plan.Plan, erro
 		return asSQL()
 	}
 	p, err := asCQL()
-	if err == nil && inSchema && speaksSQL {
-		ddl.NoteCQLMeaning(p, s.Catalog)
+	if err == nil {
+		ddl.MakeTransactional(p, s.Catalog)
 	}
 	switch {
 	case !inSchema && !speaksSQL, m.Err() != nil, err == nil && !hasUnknownType(p, s.Catalog):

@@ -65,7 +65,7 @@ func (st *Statement) adviseSQL(err error) error {
 	}
 	defer st.Memory.ReleaseTo(st.Memory.Used())
 	// To parse is not enough: a string that lacks its quotes is a column to SQL's parser.
-	if _, refused := st.withLanguageSQL().Plan(); refused != nil {
+	if _, refused := st.withLanguageSQL().planForDriver(); refused != nil {
 		return err
 	}
 	if st.lacksWhere() {

@@ -112,3 +112,17 @@ func (s nameSet) addTable(t *schema.Table) {
 		s.add(key.Name)
 	}
 }
+
+// withKeyspaceNames returns the text with CQL's names of tables in place of those such as shop.public.orders.
+func (st *Statement) withKeyspaceNames() string {
+	if len(st.Text) > limits.Statement {
+		return st.Text
+	}
+	return syntax.RewriteReferences(st.Text, func(r syntax.Reference) []string {
+		if r.Kind != syntax.OtherReference || len(r.Path) != 3 ||
+			r.Path[0] != dbname.Default && !st.Catalog.HasDatabase(r.Path[0]) {
+			return nil
+		}
+		return []string{dbname.Keyspace(r.Path[0], r.Path[1]), r.Path[2]}
+	})
+}

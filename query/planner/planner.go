@@ -27,12 +27,17 @@ type Statement struct {
 	Client         dialect.Client
 	Hints          []*types.Type // the types that the client has declared for bind parameters
 	SQLDisabled    bool
+
+	ambiguous error // see decide
 }
 
 // Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.
 // It may change Text and Client.Language, to those for which a driver would get the same plan.
 func (st *Statement) Plan() (*plan.Plan, error) {
 	if st.Client.Interface == dialect.Driver || st.Client.Interface == dialect.Direct {
+		if bad := st.checkComments(); bad != nil {
+			return nil, wire.From(wire.CodeSyntax, bad)
+		}
 		return st.planForDriver()
 	}
 	st.truncateNames()
@@ -44,6 +49,14 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 		}
 	}
 	return p, err
+}
+
+// checkComments applies dialect.SQLComments outside a SQL session, which checks its statements itself.
+func (st *Statement) checkComments() *syntax.Error {
+	if !st.has(dialect.SQLComments) {
+		return nil
+	}
+	return syntax.CheckComments(st.Text)
 }
 
 func (st *Statement) planForSession() (*plan.Plan, error) {
@@ -131,12 +144,12 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
 	}
 	names := st.names()
-	names.Written = true
+	names.Written, names.Decide = true, st.decide
 	p, err := plan.Prepare(parsed, names, st.Keyspace)
 	if err != nil {
 		return nil, err
 	}
-	p.Text, p.Rules = text, st.Client.Rules(st.Settings)
+	p.Text, p.Rules = text, st.Client.Rules(st.Settings).Over(st.Catalog, p.Tables...)
 	p.Hash = p.HashIn(st.Keyspace)
 	return p, nil
 }

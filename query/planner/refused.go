@@ -12,8 +12,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
-	"github.com/nodedb/nodedb/vnodes/base/dbname"
-	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -42,7 +40,7 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 		}
 	case create != "":
 		st.Text = create
-		p, err = st.withLanguageSQL().Plan()
+		p, err = st.withLanguageSQL().planForDriver()
 	case st.beginsWith("select"):
 		p, err = st.planFilter(cause)
 	case st.beginsWith("explain"): // of a write, which it does not run
@@ -58,16 +56,7 @@ func (st *Statement) planRefused(refusal error) (p *plan.Plan, err error) {
 
 // planWithKeyspaceNames plans a statement whose only departure from CQL is a name such as shop.public.orders.
 func (st *Statement) planWithKeyspaceNames() (*plan.Plan, bool) {
-	if len(st.Text) > limits.Statement {
-		return nil, false
-	}
-	text := syntax.RewriteReferences(st.Text, func(r syntax.Reference) []string {
-		if r.Kind != syntax.OtherReference || len(r.Path) != 3 ||
-			r.Path[0] != dbname.Default && !st.Catalog.HasDatabase(r.Path[0]) {
-			return nil
-		}
-		return []string{dbname.Keyspace(r.Path[0], r.Path[1]), r.Path[2]}
-	})
+	text := st.withKeyspaceNames()
 	if text == st.Text {
 		return nil, false
 	}
@@ -93,7 +82,7 @@ func (st *Statement) planRefusedWrite(refusal *wire.Error) (*plan.Plan, error) {
 	if bad != nil && !st.sqlReadsOn(bad) {
 		return nil, refusal
 	}
-	p, err := st.withLanguageSQL().Plan()
+	p, err := st.withLanguageSQL().planForDriver()
 	isCQL := refusal.Code != wire.CodeSyntax // by its grammar
 	switch {
 	case st.Memory.Err() != nil:
@@ -154,14 +143,14 @@ func (st *Statement) askToConfirm(refusal *wire.Error) error {
 // such as one without a primary key. With CQL's options, such a table is a mistake.
 func (st *Statement) planRefusedDDL(refusal *wire.Error) (*plan.Plan, error) {
 	if refusal.Code == wire.CodeSyntax {
-		return st.withLanguageSQL().Plan()
+		return st.withLanguageSQL().planForDriver()
 	}
 	parsed, bad, err := parse(st.Memory, st.Text, syntax.ParseDDL)
 	if err != nil || bad != nil || parsed.Kind != "CREATE TABLE" && parsed.Kind != "ALTER TABLE" ||
-		ddl.SpellingOf(parsed, false) == ddl.CQLOptions || !st.hasKeyspaceOf(parsed.Names) {
+		ddl.SpellingOf(parsed) == ddl.CQLOptions || !st.hasKeyspaceOf(parsed.Names) {
 		return nil, refusal
 	}
-	return st.withLanguageSQL().Plan()
+	return st.withLanguageSQL().planForDriver()
 }
 
 func (st *Statement) hasKeyspaceOf(names []*syntax.From) bool {
@@ -188,7 +177,7 @@ func mayChangeNothing(p *plan.Plan, catalog *schema.Catalog) bool {
 
 // planUnknownType replaces CQL's plan of a column with a type such as integer, which would fail when it runs.
 func (st *Statement) planUnknownType(asCQL *plan.Plan) (*plan.Plan, error) {
-	p, err := st.withLanguageSQL().Plan()
+	p, err := st.withLanguageSQL().planForDriver()
 	if err != nil {
 		return asCQL, nil
 	}

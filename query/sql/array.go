@@ -225,7 +225,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 			eval.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
 		t := k.commonElement([]*eval.Expr{value}, []*eval.Expr{array})
-		if t.Kind == types.Float && k.has(dialect.PostgresTypes) && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
+		if t.Kind == types.Float && k.has(dialect.PostgresCasts) && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
 			t = double // as in comparable
 		}
 		value, array = k.convert(value, t), k.convert(array, types.NewArray(t))

@@ -43,7 +43,7 @@ func (b *binder) namesOf(item syntax.Item) (name, postgres string) {
 // usesPostgresNames goes by the database inside views, whose columns have the same names in all sessions.
 func (b *binder) usesPostgresNames() bool {
 	if len(b.within) > 0 {
-		return b.has(dialect.PostgresColumnNames)
+		return b.has(dialect.PostgresNames)
 	}
 	style, _ := b.plan.Settings.Get(settings.ColumnNames)
 	return style == "postgresql"

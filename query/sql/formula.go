@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -92,7 +93,7 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
 		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC ||
-			l.IsBytes() && eval.InputOf(s.Settings).Strict {
+			l.IsBytes() && dialect.OfSession(s.Settings).Has(dialect.PostgresInput) {
 			f.Literals = append(f.Literals, *l)
 		}
 	}

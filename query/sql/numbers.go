@@ -120,7 +120,7 @@ func (b *binder) comparable(args ...*eval.Expr) []*eval.Expr {
 	wide := t
 	if t.Equal(eval.Bpchar) {
 		wide = text
-	} else if t.Kind == types.Float && b.has(dialect.PostgresTypes) && slices.ContainsFunc(args, isOther) {
+	} else if t.Kind == types.Float && b.has(dialect.PostgresCasts) && slices.ContainsFunc(args, isOther) {
 		wide = double
 	} else if t.Kind == types.UUID && slices.ContainsFunc(args, isTimeuuid) {
 		wide = eval.TimeOrderedUUID

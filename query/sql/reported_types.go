@@ -17,7 +17,7 @@ import (
 //  1. All ports compute decimals alike. An expression notes in Expr.Reported what the other ports report, and it is
 //     converted only as a column of the statement's result.
 //  2. A bigint is reported only for whole numbers, so that the conversion never rounds.
-//  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int, smallint and real. Expr.Narrow
+//  3. The other ports do arithmetic in 64 bits, where the PostgreSQL port keeps int and smallint. Expr.Narrow
 //     notes that, so that the sum of such values is a bigint on all ports, and is divided as one.
 
 func reportedType(e *eval.Expr) *types.Type { return cmp.Or(e.Reported, e.Type) }
@@ -42,14 +42,14 @@ var (
 
 // widened converts the narrow numbers among the arguments of arithmetic, in place.
 func (b *binder) widened(name string, args []*eval.Expr) {
-	if b.has(dialect.PostgresTypes) || !arithmetic[name] {
+	if !arithmetic[name] {
 		return
 	}
 	for i, e := range args {
 		switch kind := e.Type.Kind; {
-		case kind == types.Float:
+		case kind == types.Float && !b.has(dialect.PostgresCasts):
 			args[i] = b.convert(e, double)
-		case name != "sum" && (kind == types.Tinyint || kind == types.Smallint || kind == types.Int):
+		case name != "sum" && !b.has(dialect.PostgresTypes) && (kind == types.Tinyint || kind == types.Smallint || kind == types.Int):
 			args[i] = b.convert(e, bigint)
 		}
 	}
@@ -58,15 +58,13 @@ func (b *binder) widened(name string, args []*eval.Expr) {
 // reported binds a function, and notes what the other ports report for it.
 func (b *binder) reported(name string, args []*eval.Expr) *eval.Expr {
 	given := slices.Clone(args)
-	if !b.has(dialect.PostgresTypes) {
-		if rounding[name] && len(args) == 1 && eval.Widens(args[0].Type, bigint) {
-			return b.convert(args[0], bigint)
-		}
-		if arithmetic[name] || name == "power" {
-			b.typeParameters(given, name == "/" || name == "power")
-		}
-		b.widened(name, given)
+	if rounding[name] && len(args) == 1 && eval.Widens(args[0].Type, bigint) && !b.has(dialect.PostgresCasts) {
+		return b.convert(args[0], bigint)
 	}
+	if arithmetic[name] || name == "power" {
+		b.typeParameters(given, name == "/" || name == "power")
+	}
+	b.widened(name, given)
 	if x := b.overEnums(name, given); x != nil {
 		return x
 	}

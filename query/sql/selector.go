@@ -42,7 +42,7 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 		near = plan.Meant(e.Text, RegisteredNames())
 	}
 	switch {
-	case p == nil && k.has(dialect.PostgresFunctionErrors) && isUnknownFunction(k, e):
+	case p == nil && k.has(dialect.PostgresNames) && isUnknownFunction(k, e):
 		failUnknownFunction(k, e, near)
 	case near != "" && (err == nil || dberr.Of(err).Reason == dberr.UndefinedFunction):
 		eval.FailAs(sqlstate.UndefinedFunction, "Unknown function %s%s", e.Text, near)

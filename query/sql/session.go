@@ -14,7 +14,7 @@ import (
 
 // Semantics numbers the meaning of SQL's functions, casts and operators. Nodes run parts of each other's queries only
 // if they agree on it. Raise it in a release that changes any result.
-const Semantics = 6
+const Semantics = 7
 
 // zone returns the session's time zone.
 func (b *binder) zone() *time.Location {
@@ -34,7 +34,21 @@ func (b *binder) session() *settings.Session {
 }
 
 // has reports whether a rule holds for the text that is being bound. Inside a view, that is a rule of the view's database.
-func (b *binder) has(rule dialect.Rule) bool { return dialect.OfSession(b.schema.Settings).Has(rule) }
+func (b *binder) has(rule dialect.Rule) bool {
+	b.tested = b.tested.With(rule)
+	return b.rules.Has(rule) || b.inSchema && rule == dialect.PostgresCasts
+}
+
+// follow sets the rules of the statement.
+func (b *binder) follow(rules dialect.Rules) { b.rules, b.plan.Rules = rules, rules }
+
+// rulesOfTables returns the rules that follow from the table that the statement writes, or else from those that it reads.
+func (b *binder) rulesOfTables() dialect.Rules {
+	if n := len(b.AllWrites); n > 0 {
+		return b.plan.Rules.Over(b.schema.Catalog, b.AllWrites[n-1].Table)
+	}
+	return b.plan.Rules.Over(b.schema.Catalog, b.plan.Tables...)
+}
 
 // nameOf returns the name of a relation with the keyspace that it is written with, if any.
 func (b *binder) nameOf(f *syntax.From) cql.Name {
@@ -51,9 +65,10 @@ func (b *binder) keyspaceOf(f *syntax.From) string {
 
 // inside has names mean what they do in a stored text of a keyspace, until leave is called.
 func (b *binder) inside(keyspace string) (leave func()) {
-	names, session, qualified := b.schema, b.plan.Session, b.plan.Qualified
+	names, rules, session, qualified := b.schema, b.rules, b.plan.Session, b.plan.Qualified
 	b.schema, b.plan.Session = names.Inside(keyspace), keyspace
-	return func() { b.schema, b.plan.Session, b.plan.Qualified = names, session, qualified }
+	b.rules = dialect.OfSession(b.schema.Settings).In(b.schema.Catalog.Keyspaces[keyspace])
+	return func() { b.schema, b.rules, b.plan.Session, b.plan.Qualified = names, rules, session, qualified }
 }
 
 // searchPath lists the existing schemas in which names without a keyspace are looked up.

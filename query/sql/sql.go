@@ -128,6 +128,9 @@ type binder struct {
 	past    *Past    // the time at which tables are read here; nil: the present
 	within  []string // the views that are
 
+	rules  dialect.Rules // of the text that is being bound
+	tested dialect.Rules // those that the binding has depended on
+
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
 	labels    *labelFinder            // nil unless a label of an enum is to be renamed
@@ -140,17 +143,30 @@ type binder struct {
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*eval.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
-	b.plan.Settings, b.plan.Rules = s.Settings, dialect.OfSession(s.Settings)
+	b.plan.Settings = s.Settings
+	b.follow(dialect.OfSession(s.Settings))
 	return b
 }
 
 // Prepare plans a parsed text. hints are the types of markers that the client knows. Errors are *wire.Error.
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
-	b := newBinder(text, s, keyspace)
-	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
-	b.Locks, b.Compound = parsed.Locks, parsed.WritesInWith()
-	b.plan.Hash = b.plan.HashIn(keyspace)
-	err := b.statement(parsed)
+	bind := func(rules dialect.Rules) (*binder, error) {
+		b := newBinder(text, s, keyspace)
+		b.follow(rules)
+		b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
+		b.Locks, b.Compound = parsed.Locks, parsed.WritesInWith()
+		b.plan.Hash = b.plan.HashIn(keyspace)
+		return b, b.statement(parsed)
+	}
+	// Only binding finds the tables. If their rules differ from the session's in a way that mattered, it is repeated.
+	mark := s.Memory.Used()
+	b, err := bind(dialect.OfSession(s.Settings))
+	if rules := b.rulesOfTables(); parsed.View != nil || (rules^b.plan.Rules)&b.tested == 0 {
+		b.plan.Rules = rules
+	} else {
+		s.Memory.ReleaseTo(mark)
+		b, err = bind(rules)
+	}
 	if failed := s.Memory.Err(); failed != nil {
 		return nil, plan.MemoryError(failed)
 	}

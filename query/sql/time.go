@@ -182,7 +182,7 @@ func (b *binder) timeCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	if e.Text == "time" || e.Text == "timetz" {
 		t = types.TimeType
 	}
-	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresTypes) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
+	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresCasts) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
 		args[0] = b.convert(x, sqlTypes["timestamptz"]) // CQL's timestamp is an instant, so an offset in the text counts
 	}
 	if t == nil || !eval.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {

@@ -123,7 +123,7 @@ func (b *binder) common(list ...*eval.Expr) (t *types.Type) {
 				"types %s and %s cannot be matched; cast one of them", eval.TypeName(t), eval.TypeName(e.Type))
 		}
 	}
-	if t != nil && t.Kind == types.Float && !b.has(dialect.PostgresTypes) &&
+	if t != nil && t.Kind == types.Float && !b.has(dialect.PostgresCasts) &&
 		slices.ContainsFunc(list, func(e *eval.Expr) bool { return !e.Fixed() && e.Type.Kind != types.Float }) {
 		return double // a float has too few digits for other columns
 	}

@@ -343,7 +343,7 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	if RefusesDuplicates(w.Table) || slices.ContainsFunc(w.Table.Columns, generatedAlways) || comparesOtherwise(st, w.Table) {
 		return false
 	}
-	if p.Rules.Has(dialect.NoUpserts) || w.Table.Constraints.Generated != nil ||
+	if p.Rules.Has(dialect.PostgresInput) || w.Table.Constraints.Generated != nil ||
 		slices.ContainsFunc(w.Table.Columns, func(c *schema.Column) bool { return c.Type.HasMicros() }) {
 		return false
 	}

@@ -179,9 +179,9 @@ func (c *Connection) begin(cmd *syntax.Command) error {
 	return nil
 }
 
-// began returns the time at which the transaction of a database began, which is now() there.
+// began returns the time at which the transaction began: see dialect.TransactionTime.
 func (c *Connection) began() time.Time {
-	if c.block.began.IsZero() && dialect.OfSession(c.Settings()).Has(dialect.TransactionTime) {
+	if c.block.began.IsZero() {
 		c.block.began = time.Now()
 	}
 	return c.block.began

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -121,7 +120,7 @@ func Open(e Engine, client *Session, o Options) *Connection {
 	} else if o.Database != "" {
 		given = [][2]string{{settings.SearchPath, settings.PathOf(o.Database)}}
 	}
-	if dialect.OfSession(s).Has(dialect.PostgresColumnNames) {
+	if dialect.OfSession(s).Has(dialect.PostgresNames) {
 		given = append(given, [2]string{settings.ColumnNames, "postgresql"})
 	}
 	if o.Consistency != 0 {
@@ -218,14 +217,8 @@ func (c *Connection) Plan(ctx context.Context, language dialect.Language, text s
 
 // CheckComments applies dialect.SQLComments to a client's statement. Plan calls it; a command has no plan.
 func (c *Connection) CheckComments(text string) error {
-	switch bad := syntax.CheckComments(text); {
-	case bad == nil:
-	case dialect.OfSession(c.Settings()).Has(dialect.SQLComments):
+	if bad := syntax.CheckComments(text); bad != nil {
 		return wire.From(wire.CodeSyntax, bad)
-	case c.Settings().Postgres:
-		hidden, _, _ := strings.Cut(text[bad.At:], "\n")
-		c.warn(sqlstate.Warning, fmt.Sprintf("%.100q is ignored, because it is a comment in CQL. "+
-			"Begin a comment with --, and end it with a line feed", hidden))
 	}
 	return nil
 }

@@ -9,19 +9,22 @@ import (
 
 const dialectsIntro = `# Dialect rules
 
-A statement has Cassandra's meaning unless a rule below gives it PostgreSQL's. That depends on the client, on its
-[language](../concepts/cql-or-sql.md), and on the namespace: a keyspace, a schema outside a database, or a database.
+A statement has Cassandra's meaning unless a rule below gives it PostgreSQL's. A table's namespace is a keyspace, a schema outside a
+database, or a database. [CQL or SQL](../concepts/cql-or-sql.md) explains the languages of clients.
 `
 
 func dialectsPage() string {
 	p := newPage(dialectsIntro)
-	p.table("## Statements", "These rules go by the database that the session has entered, whichever tables a statement names. "+
+	p.table("## Statements", "These rules decide what a client may send, and how results look. They go by the client, and by the "+
+		"database that its session has entered. "+
 		"The shell and HTTP count as PostgreSQL clients once they name a database. "+
 		"Otherwise the shell counts as HTTP, except in a transaction or with the language `sql`.", "rule", "clients", "where", "otherwise")
 	for _, r := range dialect.Table[:dialect.FirstOfTables] {
 		p.row(r.With, clientsOf(r), namespaces[r.From], r.Without)
 	}
-	p.table("## Tables", "These rules go by the table's namespace, for every client.", "rule", "where", "otherwise")
+	p.table("## Tables", "These rules decide what is stored and which rows match. They go by the table's namespace, for every "+
+		"client and either syntax. A write follows the table that it writes, and a query each rule that holds for one of its tables.",
+		"rule", "where", "otherwise")
 	for _, r := range dialect.Table[dialect.FirstOfTables:] {
 		p.row(r.With, namespaces[r.From], r.Without)
 	}

@@ -188,7 +188,7 @@ func (c *correction) updateList(at *Row, elements []Cell, s stamp, prepend bool)
 	for i := range elements {
 		values[2] = types.AppendElement(values[2], elements[i].Value)
 	}
-	cql := "UPDATE " + t.String() + " USING TIMESTAMP ? AND TTL ? SET " + name + " = " + operation + t.whereOf(at)
+	cql := "UPDATE " + t.String() + t.using("TIMESTAMP ? AND TTL ?") + " SET " + name + " = " + operation + t.whereOf(at)
 	c.Statements = append(c.Statements, session.Statement{CQL: cql, Values: at.keys(values)})
 }
 

@@ -161,7 +161,7 @@ func (w *Writer) insertWithKeys(keys int) string {
 		names = append(names, types.QuoteName(w.t.Columns[i].Name))
 	}
 	return "INSERT INTO " + w.t.String() + " (" + strings.Join(names, ", ") + ") VALUES (?" +
-		strings.Repeat(", ?", len(names)-1) + ") USING TIMESTAMP ? AND TTL ?"
+		strings.Repeat(", ?", len(names)-1) + ")" + w.t.using("TIMESTAMP ? AND TTL ?")
 }
 
 func (s stamp) bind(values [][]byte, now int64) {

@@ -54,6 +54,7 @@ type Table struct {
 	Columns        []Column // partition key, clustering, static, regular; the latter two by name
 	Counter        bool
 	Transactional  bool
+	strict         bool // its writes overwrite or create a row only with USING UPSERT
 	SQL            bool // SELECT * has the declared order; see ReadDeclarations
 	// Ordered is nodedb's option ordered: "true", or a map in JSON. It is empty if a hash orders the partitions.
 	Ordered string
@@ -122,6 +123,14 @@ func UserTypes(ctx context.Context, s *session.Session, keyspace string) (map[st
 	return known, nil
 }
 
+// using returns the USING clause of an INSERT or UPDATE that writes cells whether or not their row exists.
+func (t *Table) using(options string) string {
+	if t.strict {
+		options += " AND UPSERT"
+	}
+	return " USING " + options
+}
+
 // texts reads a list of texts.
 func texts(value []byte) (all []string) {
 	for it := types.NewList(types.VarcharType, true).Elements(value); it.Next(); {
@@ -168,6 +177,7 @@ func Tables(ctx context.Context, s *session.Session, keyspace, only string) ([]*
 		t := &Table{Keyspace: keyspace, Name: string(r[0]), ID: r[1], Ordered: extension(r[3], "ordered"), series: extension(r[3], "series")}
 		mode := extension(r[3], "transactional_mode")
 		t.Transactional = mode != "" && mode != "off"
+		t.strict = extension(r[3], "strict") != ""
 		flat[t.Name] = !strings.Contains(string(r[2]), "compound") && !strings.Contains(string(r[2]), "dense")
 		byName[t.Name], all = t, append(all, t)
 	}

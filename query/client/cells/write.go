@@ -42,12 +42,8 @@ type Change struct {
 // NewWriter makes a writer of a table's rows.
 func NewWriter(t *Table) *Writer {
 	w := &Writer{t: t}
-	var names []string
-	for _, c := range t.Key(true) {
-		names = append(names, types.QuoteName(c.Name))
-	}
 	var sets [2][]string
-	for i := len(names); i < len(t.Columns); i++ {
+	for i := len(t.Key(true)); i < len(t.Columns); i++ {
 		c := &t.Columns[i]
 		name, which := types.QuoteName(c.Name), 0
 		if c.Kind == Static {
@@ -70,12 +66,8 @@ func NewWriter(t *Table) *Writer {
 		}
 		w.places[which] = append(w.places[which], place{i, -1})
 	}
-	for _, i := range w.simple {
-		names = append(names, types.QuoteName(t.Columns[i].Name))
-	}
-	w.insert = "INSERT INTO " + t.String() + " (" + strings.Join(names, ", ") + ") VALUES (" + strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", ") +
-		") USING TIMESTAMP ? AND TTL ?"
-	using := " USING TIMESTAMP ? AND TTL ?"
+	w.insert = w.insertWithKeys(len(t.Key(true)))
+	using := t.using("TIMESTAMP ? AND TTL ?")
 	if t.Counter {
 		using = ""
 	}
@@ -242,7 +234,7 @@ func (w *Writer) deletion(at *Row, old *Cell, part string) string {
 	if w.t.Counter {
 		using = ""
 	} else if at.hasPartialKey() { // A DELETE requires the whole key.
-		return "UPDATE " + w.t.String() + using + " SET " + name + " = null" + w.t.whereOf(at)
+		return "UPDATE " + w.t.String() + w.t.using("TIMESTAMP ?") + " SET " + name + " = null" + w.t.whereOf(at)
 	}
 	return "DELETE " + name + " FROM " + w.t.String() + using + w.t.whereOf(at)
 }

@@ -67,11 +67,8 @@ func (l *loader) chooseBulk(ctx context.Context, conn Conn) error {
 	if l.o.BatchRows == 1 || l.stmt.conditional || l.apart != nil && l.apart.takesAll() {
 		return nil
 	}
-	if l.o.Create { // Its keyspace may have made the table transactional.
+	if l.o.Create {
 		if _, err := l.declaredColumns(ctx, conn, nil); err != nil {
-			return err
-		}
-		if err := l.readOptions(ctx, conn); err != nil {
 			return err
 		}
 	}

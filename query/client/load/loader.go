@@ -44,6 +44,7 @@ type loader struct {
 	result     Summary
 
 	isNodedb, transactional bool // of the server, and of the table
+	strict                  bool // the table overwrites a row only with USING UPSERT
 	bulkRows                int  // of a batch of many partitions (bulk.go); 0: the table takes none
 
 	series  bool              // the table is a series table: see series.go
@@ -399,6 +400,9 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 			return nil, nil, err
 		}
 	}
+	if p, err = l.allowOverwrites(ctx, conn, p); err != nil {
+		return nil, nil, err
+	}
 	if err := l.chooseBulk(ctx, conn); err != nil {
 		return nil, nil, err
 	}
@@ -406,6 +410,24 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	l.groups = newGroups(columns)
 	l.rejects = &rejects{path: l.o.Rejects, header: header, most: l.o.MaxRejects, to: l.o.Rejected, account: l.o.account}
 	return l.findHosts(ctx, conn, addr, all), p, nil
+}
+
+// allowOverwrites returns the prepared INSERT p, or for a strict table the same with USING UPSERT. A row is sent again
+// after a timeout, and the last line of a key wins.
+func (l *loader) allowOverwrites(ctx context.Context, conn Conn, p *wire.Prepared) (*wire.Prepared, error) {
+	if l.stmt.conditional || l.apart != nil && l.apart.takesAll() {
+		return p, nil
+	}
+	if l.o.Create { // Its keyspace may have made the table transactional.
+		if err := l.readOptions(ctx, conn); err != nil {
+			return nil, err
+		}
+	}
+	if !l.strict || !l.transactional {
+		return p, nil
+	}
+	l.stmt.cql += " AND UPSERT"
+	return conn.Prepare(ctx, l.stmt.cql)
 }
 
 // findHosts returns the hosts to connect to, and spreads an ordered table over them.

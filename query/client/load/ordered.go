@@ -124,10 +124,11 @@ func (s *statement) partitionKeyOf(w *row) (key sampledKey, ok bool) {
 	}
 }
 
-// readOptions learns from system_schema whether the table is a series table, ordered or transactional.
+// readOptions learns from system_schema whether the table is a series table, ordered, transactional or strict.
 func (l *loader) readOptions(ctx context.Context, conn Conn) error {
 	names, err := extensionsOf(ctx, conn, l.keyspace, l.table)
 	l.series, l.ordered = slices.Contains(names, "series"), slices.Contains(names, schema.OptionOrdered)
 	l.transactional = slices.Contains(names, schema.OptionTransactionalMode)
+	l.strict = slices.Contains(names, "strict")
 	return err
 }

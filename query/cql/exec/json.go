@@ -37,7 +37,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}
 		r.cautionMillis(col.Name, col.Type, values[col])
-		if plan.NeedsOneFloatInCQL(r.x.Catalog(), w.Table, col) {
+		if plan.NeedsOneFloat(w.Table, col) {
 			values[col] = plan.KeyForm(col.Type, values[col])
 		}
 	}
@@ -52,7 +52,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	if err != nil {
 		return nil, err
 	}
-	out.TTL, out.Timestamp = w.TTL, w.Timestamp
+	out.TTL, out.Timestamp, out.Upsert = w.TTL, w.Timestamp, w.Upsert
 	return out, nil
 }
 

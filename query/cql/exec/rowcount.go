@@ -15,7 +15,7 @@ import (
 )
 
 // sendCounted sends an UPDATE or DELETE, and returns the number of its rows (Params.CountRows). An UPDATE writes every
-// row that it names, except under dialect.NoUpserts. A DELETE reads first, unless the role may not read:
+// row that it names, except under dialect.StrictWrites. A DELETE reads first, unless the role may not read:
 // the count would tell which rows exist.
 func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Result, error) {
 	var rows int64

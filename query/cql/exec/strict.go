@@ -22,7 +22,7 @@ import (
 
 // rowRules are the rules of one write that depend on the stored rows.
 type rowRules struct {
-	strict  bool // see dialect.NoUpserts
+	strict  bool // see dialect.StrictWrites
 	notNull bool // see dialect.NotNullRows
 }
 
@@ -33,10 +33,7 @@ func (r *request) rulesOf(w *plan.Write) rowRules {
 	if r.bound == nil || !r.bound.Written {
 		return rowRules{}
 	}
-	return rowRules{
-		strict:  r.bound.Rules.Has(dialect.NoUpserts) && dialect.StrictWrites.On(w.Table),
-		notNull: dialect.NotNullRows.On(w.Table),
-	}
+	return rowRules{strict: w.Strict(), notNull: dialect.NotNullRows.On(w.Table)}
 }
 
 // asksForAnyRow reports a strict UPDATE of only static columns, which applies if its partition has any row.
@@ -250,9 +247,6 @@ func (r *request) caution(warning string) { r.warnings = plan.AddCaution(r.warni
 func (r *request) cautionBound() {
 	p := r.bound
 	r.warnings = p.AppendWarnings(r.warnings, plan.WarnAlways)
-	if !p.Rules.Has(dialect.NoUpserts) {
-		r.warnings = p.AppendWarnings(r.warnings, plan.WarnOverwrite)
-	}
 	for i, v := range r.env.Values {
 		r.cautionMillis(p.Markers[i].Name, p.Markers[i].Type, v)
 	}

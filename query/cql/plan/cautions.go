@@ -32,9 +32,8 @@ type Warning struct {
 type WarningKind byte
 
 const (
-	WarnAlone     WarningKind = iota // unless the statement is in a batch
-	WarnAlways                       // in a batch too
-	WarnOverwrite                    // in a batch too, unless dialect.NoUpserts holds
+	WarnAlone  WarningKind = iota // unless the statement is in a batch
+	WarnAlways                    // in a batch too
 )
 
 // Warn adds a warning.
@@ -75,29 +74,12 @@ func (p *Plan) reviewWrites() {
 	for _, w := range p.Writes() {
 		t := w.Table
 		w.refuseEmptyValues()
-		if w.mayOverwrite() && dialect.StrictWrites.On(t) {
-			p.Warn(WarnOverwrite, overwriteWarning(p.Catalog, t))
-		}
-		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
-			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this UPDATE may create a row with nulls in its "+
-				"NOT NULL columns. To prevent that, add IF EXISTS", t.FullName()))
-		}
 		if w.If == nil && !t.Transactional() && w.mayEndRequiredValue() {
 			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this TTL or timestamp may remove the value of "+
 				"a NOT NULL column and leave its row. To prevent that, INSERT all columns, or DELETE without a "+
 				"timestamp", t.FullName()))
 		}
 	}
-}
-
-func overwriteWarning(c *schema.Catalog, t *schema.Table) string {
-	where := "on the PostgreSQL port, without CQL's syntax"
-	if dialect.NoUpserts.In(c.Keyspaces[t.Keyspace]) {
-		where = "in the database " + c.DatabaseOf(t.Keyspace)
-	}
-	return fmt.Sprintf("This INSERT runs as CQL, so it overwrites any row of %s that has the same primary key, and "+
-		"resets omitted columns that have a default. To refuse duplicates, add IF NOT EXISTS, or run it as SQL %s",
-		t.FullName(), where)
 }
 
 // mayEndRequiredValue reports a write after which other values of a row may outlive a required one.
@@ -134,18 +116,6 @@ func (w *Write) refuseEmptyValues() {
 
 func (w *Write) omits(c *schema.Column) bool {
 	return !slices.ContainsFunc(w.Cells, func(cell Cell) bool { return cell.Column == c })
-}
-
-// mayOverwrite reports an INSERT that replaces a row where SQL's INSERT would fail.
-func (w *Write) mayOverwrite() bool {
-	if !w.Inserts || w.If != nil || !w.Table.Transactional() || w.Table.HiddenKey() != nil {
-		return false
-	}
-	isFresh := func(r *Relation) bool {
-		x := r.Operand.Parts[0]
-		return x.Op == OpCall && x.Func.Keyspace == "" && (x.Func.Name == "uuid" || x.Func.Name == "now")
-	}
-	return w.JSON != nil || !slices.ContainsFunc(w.Where.Keys, isFresh)
 }
 
 // RequiredColumns returns the regular columns in which a writer must keep a value for as long as the row exists.

@@ -154,13 +154,13 @@ func (c *compiler) holding(r *cql.Relation, x *Condition) (err error) {
 func (c *compiler) against(r *cql.Relation, x *Condition, name string) (err error) {
 	switch {
 	case r.Op != cql.In:
-		x.Value, err = c.expr(r.Value, x.of, name)
+		x.Value, err = c.valueOf(r.Value, x.Column, x.of, name)
 	case r.Value != nil:
 		x.ListOf, err = c.expr(r.Value, types.NewList(x.of, true), "in("+name+")")
 	default:
 		x.Values = make([]*Expr, len(r.Values))
 		for i, v := range r.Values {
-			if x.Values[i], err = c.expr(v, x.of, name); err != nil {
+			if x.Values[i], err = c.valueOf(v, x.Column, x.of, name); err != nil {
 				return err
 			}
 		}

@@ -22,18 +22,13 @@ func HasFloats(t *types.Type) bool {
 	return kindOf(t, types.Float, types.Double)
 }
 
-// NeedsOneFloat reports whether SQL writes only one zero and one NaN to a column, or one form of each number.
+// NeedsOneFloat reports whether clients write only one zero and one NaN to a column, or one form of each number.
 func NeedsOneFloat(t *schema.Table, c *schema.Column) bool {
 	if !HasFloats(c.Type) {
 		return c.Kind == schema.PartitionKey && HasNumberKey(t)
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }
 	return dialect.EqualZeros.On(t) && c.Kind < schema.Static || slices.ContainsFunc(t.Indexes.Unique(), covers)
-}
-
-// NeedsOneFloatInCQL is NeedsOneFloat for the CQL of a client.
-func NeedsOneFloatInCQL(catalog *schema.Catalog, t *schema.Table, c *schema.Column) bool {
-	return NeedsOneFloat(t, c) && (HasNumberKey(t) || dialect.EqualZerosInCQL.In(catalog.Keyspaces[t.Keyspace]))
 }
 
 // OneFloat returns a value with 0 for -0 and with the NaN of the literal 'NaN', also inside a list or a tuple.
@@ -70,7 +65,7 @@ func OneFloat(t *types.Type, value []byte) []byte {
 // withOneFloat applies OneFloat to a client's value of some columns, if one of them needs it. x may be nil. The node's
 // own statements keep the bytes, so SQL still reaches a -0 that an earlier release has stored.
 func (c *compiler) withOneFloat(x *Expr, columns ...*schema.Column) *Expr {
-	needs := func(col *schema.Column) bool { return NeedsOneFloatInCQL(c.schema.Catalog, c.table, col) }
+	needs := func(col *schema.Column) bool { return NeedsOneFloat(c.table, col) }
 	switch {
 	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
 		return x

@@ -55,6 +55,8 @@ type Schema struct {
 	Settings *settings.Session // nil: the defaults
 	// Written says that the client has written the statement, so that its tables have the names of the session's database.
 	Written bool
+	// Decide returns the value that a constant has in its table, or nil if that is CQL's. The field may be nil.
+	Decide func(Term) []byte
 }
 
 // Keyspace finds a keyspace of either kind.

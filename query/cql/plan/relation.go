@@ -121,7 +121,7 @@ func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 // operand compiles the right side of a relation on one value of type t.
 func (c *compiler) operand(r *cql.Relation, rel *Relation, t *types.Type, name string) (err error) {
 	if r.Op != cql.In && r.Op != cql.NotIn {
-		rel.Operand, err = c.one(r.Value, t, name)
+		rel.Operand, err = c.one(r.Value, rel.Columns[0], t, name)
 		return err
 	}
 	if r.Value != nil {
@@ -130,7 +130,7 @@ func (c *compiler) operand(r *cql.Relation, rel *Relation, t *types.Type, name s
 	}
 	rel.List = make([]Operand, len(r.Values))
 	for i, v := range r.Values {
-		if rel.List[i], err = c.one(v, t, name); err != nil {
+		if rel.List[i], err = c.one(v, rel.Columns[0], t, name); err != nil {
 			return err
 		}
 	}
@@ -145,8 +145,8 @@ func (r *Relation) single() {
 	}
 }
 
-func (c *compiler) one(e cql.Expr, t *types.Type, name string) (Operand, error) {
-	x, err := c.expr(e, t, name)
+func (c *compiler) one(e cql.Expr, col *schema.Column, t *types.Type, name string) (Operand, error) {
+	x, err := c.valueOf(e, col, t, name)
 	return Operand{Parts: []*Expr{x}}, err
 }
 

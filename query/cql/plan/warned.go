@@ -35,9 +35,6 @@ func (w *Warned) Filter(warnings []string, plans ...*Plan) []string {
 // warningKey identifies a warning that every execution of the plan gives. It returns false for other warnings.
 func (p *Plan) warningKey(text string) (uint64, bool) {
 	key := xxhash.Sum64String(text)
-	if slices.Contains(p.Warnings, Warning{WarnOverwrite, text}) {
-		return key, true // All INSERTs into the table share it, whatever their literals are.
-	}
 	for _, t := range p.Tables {
 		key += xxhash.Sum64(t.ID[:])
 	}

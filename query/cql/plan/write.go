@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -49,6 +50,8 @@ type Write struct {
 	Where *Where
 	// Inserts and Updates say which statement it is. A DELETE has neither.
 	Inserts, Updates bool
+	// Upsert says that the statement has USING UPSERT, which lifts dialect.StrictWrites.
+	Upsert bool
 	// Cells of regular columns, Statics of static ones.
 	Cells, Statics []Cell
 	// ListReads counts the cells that change elements of a list by index or by value: the rows are read first.
@@ -71,6 +74,9 @@ type Write struct {
 	// Counter says that the table is one of counters.
 	Counter bool
 }
+
+// Strict reports whether dialect.StrictWrites holds for the write, if a client has sent it.
+func (w *Write) Strict() bool { return !w.Upsert && dialect.StrictWrites.On(w.Table) }
 
 // Plain reports a write of one partition whose rows, if it names any, are one: what it costs is bounded by the size of its values.
 func (w *Write) Plain() bool {
@@ -110,6 +116,7 @@ func (c *compiler) target(n cql.Name) error {
 }
 
 func (c *compiler) using(u cql.Using, w *Write) (err error) {
+	w.Upsert = u.Upsert
 	if err := c.addTimeout(u.Timeout); err != nil {
 		return err
 	}
@@ -158,7 +165,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 			return nil, refuse(dberr.DuplicateColumn, id, "The column names contains duplicates: %s", col.Name)
 		}
 		seen[col] = true
-		v, err := c.expr(st.Values[i], col.Type, col.Name)
+		v, err := c.valueOf(st.Values[i], col, col.Type, col.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -280,6 +287,10 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 	if missing := w.missing(); len(missing) > 0 && (len(w.Cells) > 0 || w.onRow()) && !w.takesPrefix() {
 		return nil, w.missingKeys(st.Where[0], missing)
 	}
+	if c.schema.Written && w.Strict() && w.If == nil && !w.Counter && !w.Table.Transactional() {
+		return nil, at(st, "An UPDATE creates no row in a schema or database, but %s is not transactional, so this one "+
+			"can't tell whether its row exists. Add IF EXISTS, or USING UPSERT to create a missing row", w.Table.FullName())
+	}
 	return w, nil
 }
 
@@ -364,7 +375,7 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 	case a.Field != nil:
 		err = c.fieldAssignment(a, &cell)
 	case a.Op == cql.Assign:
-		cell.Value, err = c.expr(a.Value, col.Type, col.Name)
+		cell.Value, err = c.valueOf(a.Value, col, col.Type, col.Name)
 	case c.lets != nil && !col.Type.IsCollection():
 		w.ReadsRow = true
 		cell.Value, err = c.adjusted(a, col)
@@ -558,6 +569,9 @@ func (c *compiler) batch(st *cql.Batch) (*Batch, error) {
 	b := &Batch{Type: st.Type}
 	if st.Using.TTL != nil {
 		return nil, at(st.Using.TTL, "Global TTL on the BATCH statement is not supported.")
+	}
+	if st.Using.Upsert {
+		return nil, at(st, "USING UPSERT is not supported on a BATCH: add it to each of its statements")
 	}
 	if err := c.addTimeout(st.Using.Timeout); err != nil {
 		return nil, err

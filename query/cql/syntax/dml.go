@@ -119,6 +119,9 @@ func (p *parser) using(u *Using, ttl bool) {
 			u.Timeout = p.timeoutValue()
 		case ttl && p.accept("TTL"):
 			u.TTL = p.number("a TTL in seconds")
+		case ttl && strings.EqualFold(p.tok.text, "UPSERT"): // Cassandra's errors don't list it
+			p.next()
+			u.Upsert = true
 		default:
 			if !ttl && p.is("TTL") {
 				p.failMsg("TTL can't be given here, only TIMESTAMP")

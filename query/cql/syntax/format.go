@@ -183,6 +183,7 @@ func (w *printer) using(u Using) {
 			words = " AND "
 		}
 	}
+	w.when(u.Upsert, words+"UPSERT")
 }
 
 func (w *printer) insert(st *Insert) {

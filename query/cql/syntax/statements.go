@@ -133,6 +133,7 @@ type Using struct {
 	Timestamp Expr // µs
 	TTL       Expr // seconds
 	Timeout   Expr // a duration
+	Upsert    bool // the write overwrites or creates its row, also in a table of a schema or database
 }
 
 // Insert is INSERT … VALUES or INSERT … JSON.

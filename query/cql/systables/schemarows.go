@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -126,25 +127,25 @@ var removed = map[string]bool{"read_repair_chance": true, "dclocal_read_repair_c
 // nullUnlessGiven are options that Cassandra shows as null where nothing was said.
 var nullUnlessGiven = map[string]bool{"allow_auto_snapshot": true, "cdc": true, "incremental_backups": true, "memtable": true}
 
-// extensions tell of our own options, which drivers show without knowing them.
+// extensions tell of our own options, which drivers show without knowing them. The entry strict tells loaders that the
+// table requires USING UPSERT.
 func extensions(t *schema.Table) map[string]string {
-	if t.Ordered != nil {
-		all := map[string]string{schema.OptionOrdered: t.Options.Option(schema.OptionOrdered)}
-		if t.Transactional() {
-			all[schema.OptionTransactionalMode] = t.Options.Option(schema.OptionTransactionalMode)
+	all := map[string]string{}
+	for name, has := range map[string]bool{
+		schema.OptionOrdered: t.Ordered != nil, schema.OptionTransactionalMode: t.Transactional(),
+		"memory": t.Options.Memory, "series": t.Series != nil,
+	} {
+		if has {
+			all[name] = t.Options.Option(name)
 		}
-		return all
 	}
-	if t.Options.Memory {
-		return map[string]string{"memory": "true"}
+	if dialect.StrictWrites.On(t) {
+		all["strict"] = "true"
 	}
-	if t.Transactional() {
-		return map[string]string{schema.OptionTransactionalMode: t.Options.Option(schema.OptionTransactionalMode)}
+	if len(all) == 0 {
+		return nil
 	}
-	if t.Series != nil {
-		return map[string]string{"series": t.Options.Option("series")}
-	}
-	return nil
+	return all
 }
 
 // parameter turns an option as the catalog keeps it, a scalar or a map as JSON, into a value.

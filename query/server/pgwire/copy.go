@@ -139,7 +139,7 @@ func (c *conn) copyIn(ctx context.Context, p *portal, statement *sql.Copy) (int6
 
 // copyFrom has the engine write the rows of a source.
 func (c *conn) copyFrom(ctx context.Context, p *portal, in *copySource) (int64, error) {
-	in.c, in.ctx, in.mark, in.input = c, ctx, c.message.Used(), c.input()
+	in.c, in.ctx, in.mark, in.input = c, ctx, c.message.Used(), c.input(p.plan)
 	in.memory.Open(ctx, nil)
 	defer func() {
 		in.memory.Reset()

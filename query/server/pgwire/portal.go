@@ -118,7 +118,7 @@ func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 			return err
 		}
 		format := formatOf(m.ParameterFormatCodes, at)
-		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.input())
+		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.input(st.plan))
 		if err != nil && format == pgproto3.BinaryFormat {
 			return sqlstate.Default(sqlstate.InvalidBinary, err)
 		} else if err != nil {

@@ -90,7 +90,7 @@ func (c *conn) convertValues(p *portal, old []plan.ColumnSpec) (err error) {
 		if !intact || mayRound(from, to) {
 			return errRetyped
 		}
-		if values[i], err = eval.CastValueIn(value, from, to, c.input().Zone); err != nil {
+		if values[i], err = eval.CastValueIn(value, from, to, c.state.Settings().Zone()); err != nil {
 			return errRetyped
 		}
 	}

@@ -43,7 +43,7 @@ func (c *conn) avoidRounding(ctx context.Context, st *statement, m *pgproto3.Bin
 		if err := c.charge(3 * (types.ParseBytes(to, value) + arrayBytes(value, oid))); err != nil {
 			return err
 		}
-		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.input()) {
+		if !isExact(value, oid, formatOf(m.ParameterFormatCodes, at), to, c.input(st.plan)) {
 			return c.planUnrounded(ctx, st, i)
 		}
 	}

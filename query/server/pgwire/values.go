@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -51,9 +52,9 @@ func (c *conn) textStyle() textStyle {
 	}
 }
 
-// input returns how the session reads bind parameters and the fields of COPY.
-func (c *conn) input() eval.Input {
-	in := eval.InputOf(c.state.Settings())
+// input returns how a statement reads bind parameters and the fields of COPY.
+func (c *conn) input(p *plan.Plan) eval.Input {
+	in := eval.InputOf(c.state.Settings(), p.Rules)
 	in.Client = c
 	return in
 }

@@ -75,7 +75,7 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
-	case e.Kind == syntax.String && d.column.Type.IsAddress() && !eval.InputOf(d.script.schema.Settings).Strict:
+	case e.Kind == syntax.String && d.column.Type.IsAddress() && !dialect.OfSession(d.script.schema.Settings).Has(dialect.PostgresInput):
 		term = types.QuoteString(e.Text) // this session's cast has CQL's meaning
 	case isConstant(e):
 		term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)))
@@ -119,7 +119,7 @@ func (d columnDefault) text(e *syntax.Expr) string {
 }
 
 func (d columnDefault) cast(e *syntax.Expr, typeName string) string {
-	if typeName == "blob" && eval.InputOf(d.script.schema.Settings).Strict { // a cast to blob reads CQL's 0x
+	if typeName == "blob" && dialect.OfSession(d.script.schema.Settings).Has(dialect.PostgresInput) { // a cast to blob reads CQL's 0x
 		typeName = "bytea"
 	}
 	return "CAST((" + d.text(e) + ") AS " + typeName + ")"

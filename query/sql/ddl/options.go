@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
@@ -28,23 +29,25 @@ const (
 )
 
 // SpellingOf returns the spelling of a statement's table options. One storage parameter makes it PostgreSQL's.
-func SpellingOf(d *syntax.DDL, speaksSQL bool) Spelling {
+func SpellingOf(d *syntax.DDL) Spelling {
 	with := d.With()
 	switch {
 	case slices.ContainsFunc(with.Options, func(p cql.Property) bool { return p.Spelling != cql.AsProperty }):
 		return PostgreSQLOptions
 	case len(with.Options)+len(with.Order) == 0 && !with.CompactStorage:
 		return NoOptions
-	case speaksSQL && d.Table != nil && isOrderedOfSQL(with):
+	case d.Table != nil && isOrderedOfSQL(with):
 		return NoOptions
 	}
 	return CQLOptions
 }
 
-// isOrderedOfSQL recognises WITH ordered = …, which applications write in SQL sessions and expect a transactional
-// table of. DESCRIBE's output, which always has additional_write_policy, is never that.
+// onlyInDescriptions is an option that DESCRIBE always prints, and that people don't write.
+const onlyInDescriptions = "additional_write_policy"
+
+// isOrderedOfSQL recognises WITH ordered = …, which applications add to PostgreSQL's CREATE TABLE.
 func isOrderedOfSQL(with cql.With) bool {
-	others := []string{"additional_write_policy", "series", schema.OptionTransactionalMode}
+	others := []string{onlyInDescriptions, "series", schema.OptionTransactionalMode}
 	return with.Has(schema.OptionOrdered) && !slices.ContainsFunc(others, with.Has)
 }
 
@@ -111,11 +114,12 @@ func (n newTable) transactionalByDefault(t *schema.Table, with cql.With) bool {
 	return false
 }
 
-// NoteCQLMeaning adds a notice to CQL's plan of a CREATE TABLE in a schema, if only that reading keeps the table from
-// being transactional.
-func NoteCQLMeaning(p *plan.Plan, catalog *schema.Catalog) {
+// MakeTransactional applies dialect.Transactional to CQL's plan of a statement. DESCRIBE's output lists all options of its
+// table, so that table stays as it was, with a notice.
+func MakeTransactional(p *plan.Plan, catalog *schema.Catalog) {
 	change, ok := p.Body.(*plan.Change)
-	if !ok || change.Op != schema.CreateTable || change.Options[schema.OptionTransactionalMode] != "" {
+	if !ok || change.Op != schema.CreateTable || change.Options[schema.OptionTransactionalMode] != "" ||
+		!dialect.Transactional.In(catalog.Keyspaces[change.Keyspace]) {
 		return
 	}
 	if _, exists := catalog.Table(change.Keyspace, change.Name); exists {
@@ -125,10 +129,15 @@ func NoteCQLMeaning(p *plan.Plan, catalog *schema.Catalog) {
 	if err != nil { // running the plan reports it
 		return
 	}
-	t, ok := next.Table(change.Keyspace, change.Name)
-	if ok && !t.Transactional() && t.Supports(schema.TraitTransactional) == nil {
-		p.Warn(plan.WarnAlone, "table "+t.Name+" is not transactional, because its statement has CQL's own syntax: "+
+	switch t, ok := next.Table(change.Keyspace, change.Name); {
+	case !ok || t.Transactional() || t.Supports(schema.TraitTransactional) != nil:
+	case change.Options[onlyInDescriptions] != "":
+		p.Warn(plan.WarnAlone, "table "+t.Name+" is not transactional, as in the description that it is made from: "+
 			overwrites+". To change that, use ALTER TABLE … SET ("+schema.OptionTransactionalMode+" = '"+schema.ModeMixedReads+"')")
+	default:
+		options := map[string]string{schema.OptionTransactionalMode: schema.ModeMixedReads}
+		maps.Copy(options, change.Options)
+		change.Options = options
 	}
 }
 

@@ -90,7 +90,7 @@ func (s *script) mayHaveTwoZeros(t *schema.Table, names []string) bool {
 	hasFloats := func(c *schema.Column) bool {
 		return c.Kind == schema.Regular && plan.HasFloats(c.Type) && slices.Contains(names, c.Name)
 	}
-	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.EqualZerosInCQL.In(s.keyspaceOf(t))
+	return slices.ContainsFunc(t.Columns, hasFloats) && dialect.KeyOrder.In(s.keyspaceOf(t))
 }
 
 // shapeByValue returns the shape of an index, with ByValue if the types of its columns require that.

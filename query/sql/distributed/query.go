@@ -149,7 +149,7 @@ func (q *query) newRun(ctx context.Context) *eval.Run {
 	x := spareRuns.Get().(*eval.Run)
 	*x = eval.Run{
 		Now: time.UnixMicro(now), Began: time.UnixMicro(cmp.Or(q.terms.Began, now)),
-		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings, Lookups: &q.lookups,
+		Ctx: ctx, Pool: q.Pool, Params: q.terms.Values, Session: q.plan.Settings, Rules: q.plan.Rules, Lookups: &q.lookups,
 		Backend: q.backend, Source: q, Host: q, Analyze: q.Analyze, Pace: paceOf(ctx), Unbounded: q.unbounded,
 	}
 	return x

@@ -22,17 +22,17 @@ type Input struct {
 	Client interface{ Caution(warning string) }
 }
 
-// InputOf returns the Input of a session, which may be nil.
-func InputOf(s *settings.Session) Input {
-	return Input{Zone: s.Zone(), Strict: dialect.OfSession(s).Has(dialect.PostgresInput)}
+// InputOf returns the Input of a statement with some rules, in a session that may be nil.
+func InputOf(s *settings.Session, rules dialect.Rules) Input {
+	return Input{Zone: s.Zone(), Strict: rules.Has(dialect.PostgresInput)}
 }
 
 // input returns the Input of a kernel that fills v.
 func (v *Vector) input() Input {
 	if v.maker == nil {
-		return InputOf(nil)
+		return InputOf(nil, 0)
 	}
-	in := InputOf(v.maker.Session)
+	in := InputOf(v.maker.Session, v.maker.Rules)
 	in.Now = v.maker.Now
 	in.Strict = in.Strict && !v.maker.cqlInput
 	return in

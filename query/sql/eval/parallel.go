@@ -27,7 +27,8 @@ func (x *Run) Cores() int {
 func (x *Run) Fork() *Run {
 	x.openMeters()
 	w := &Run{
-		Ctx: x.Ctx, Pool: x.Pool, Params: x.Params, Now: x.Now, Began: x.Began, Session: x.Session, Backend: x.Backend, Unbounded: x.Unbounded,
+		Ctx: x.Ctx, Pool: x.Pool, Params: x.Params, Now: x.Now, Began: x.Began, Session: x.Session, Rules: x.Rules,
+		Backend: x.Backend, Unbounded: x.Unbounded,
 		Host: x.Host, MaxPairs: x.MaxPairs, Pace: x.Pace, parent: x, metered: true,
 	}
 	if x.NewPace != nil {

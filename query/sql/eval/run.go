@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
@@ -42,6 +43,7 @@ type Run struct {
 	Now       time.Time
 	Began     time.Time         // the transaction
 	Session   *settings.Session // nil: the defaults
+	Rules     dialect.Rules     // of the statement
 	Backend   settings.Backend  // nil: there is no PostgreSQL connection on this node
 	Source    any               // for the caller's own operators
 	Host      any               // for functions that ask about the node; unlike Source, it is the same in every run

@@ -23,7 +23,7 @@ func foreignComment(source string, from, to int) (at int, problem string) {
 	for at = from; at < to; {
 		switch rest := source[at:]; {
 		case strings.HasPrefix(rest, "//"):
-			return at, "// is neither an operator nor a comment in a database: divide with /, or begin a comment with --"
+			return at, "// is neither an operator nor a comment in SQL: divide with /, or begin a comment with --"
 		case strings.HasPrefix(rest, "--"):
 			line, _, _ := strings.Cut(rest, "\n")
 			if _, hidden, _ := strings.Cut(line, "\r"); strings.TrimSpace(hidden) != "" {
