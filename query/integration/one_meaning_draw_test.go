@@ -25,8 +25,8 @@ var furtherClauses = []string{
 	"SELECT n FROM # WHERE NOT (NOT (@))",
 	"SELECT n FROM # WHERE CASE WHEN @ THEN true ELSE false END",
 	"SELECT n FROM (SELECT * FROM # LIMIT 100) x WHERE @",
-	"SELECT n FROM # WHERE n IN (SELECT n FROM # WHERE @)",
-	"SELECT n FROM # x JOIN (SELECT n AS m FROM #) y ON n = m AND @",
+	"SELECT n FROM # WHERE coalesce(n, 0) IN (SELECT coalesce(n, 0) FROM # WHERE @)",
+	"SELECT n FROM # x JOIN (SELECT coalesce(n, 0) AS m FROM #) y ON coalesce(n, 0) = m AND @",
 	"SELECT n FROM (SELECT * FROM # UNION SELECT * FROM #) x WHERE @",
 }
 
@@ -119,18 +119,18 @@ func drawTable(seed uint64, r *rand.Rand) *drawnTable {
 	if r.IntN(4) == 0 {
 		d.columns = append(d.columns, drawnColumn{"s", oneOf(r, drawnTypes)})
 	}
-	for _, c := range d.columns {
-		name := c.drawnType.name
-		if name == "float" && d.namespace != "ks" {
-			name = "real"
-		}
-		definitions = append(definitions, c.name+" "+name+map[string]string{"s": " STATIC"}[c.name])
-	}
 	if r.IntN(3) == 0 {
 		options = append(options, "transactional_mode = "+oneOf(r, []string{"'off'", "'full'"}))
 	}
 	if key := d.columns[0].drawnType.name; r.IntN(4) == 0 && key != "double" && key != "decimal" {
 		options = append(options, "ordered = true")
+	}
+	for _, c := range d.columns {
+		name := c.drawnType.name
+		if name == "float" && d.namespace != "ks" && options == nil && len(d.columns) == 5 { // the statement is then SQL's
+			name = "real"
+		}
+		definitions = append(definitions, c.name+" "+name+map[string]string{"s": " STATIC"}[c.name])
 	}
 	create := "CREATE TABLE # (" + strings.Join(definitions, ", ") + ", l list<int>, n int, PRIMARY KEY (k, c))"
 	if options != nil {
@@ -161,6 +161,10 @@ func (d *drawnTable) drawRows() {
 			names, values = names+", "+c.name, values+", "+value
 		}
 		d.keys, d.rows = append(d.keys, key), append(d.rows, "INSERT INTO # ("+names+") VALUES ("+values+")")
+	}
+	if len(d.columns) > 5 && d.namespace == "ks" { // a partition without rows
+		k := d.keys[0][0]
+		d.rows = append(d.rows, "DELETE FROM # WHERE k = "+k, "INSERT INTO # (k, s) VALUES ("+k+", "+d.value(d.columns[5])+")")
 	}
 }
 

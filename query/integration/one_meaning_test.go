@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -31,12 +32,15 @@ var (
 	meaningSeeds = flag.Int("meaning-seeds", 0, "how many seeds it runs; 0: by the scale")
 )
 
-// sender is one client with one language. It returns the first column of a result, which is an integer.
+// sender is one client with one language. It returns the first column of a result, an integer or noNumber.
 type sender struct {
 	name   string
 	inside bool // it has entered the database
 	send   func(text string) ([]int, error)
 }
+
+// noNumber stands for null, which a partition with only static values has in the column n.
+const noNumber = -1
 
 // refusedError is a node's refusal of a statement. Any other error fails the test.
 type refusedError struct{ error }
@@ -61,6 +65,8 @@ func cqlSender(t *testing.T, addr string, o wire.ClientOptions, language string)
 				numbers = append(numbers, n)
 			} else if v != nil {
 				numbers = append(numbers, int(types.Int32(v)))
+			} else {
+				numbers = append(numbers, noNumber)
 			}
 		}
 		return numbers, res.Err()
@@ -93,9 +99,7 @@ func httpSender(t *testing.T, url string, members map[string]string) func(string
 			return nil, refusedError{errors.New(answer.Detail)}
 		}
 		for _, row := range answer.Rows {
-			if row.N != nil {
-				numbers = append(numbers, *row.N)
-			}
+			numbers = append(numbers, *cmp.Or(row.N, new(noNumber)))
 		}
 		return numbers, nil
 	}
@@ -115,9 +119,11 @@ func postgresSender(t *testing.T, url, language string) func(string) ([]int, err
 			return nil, err
 		}
 		for _, row := range results[0].Rows {
-			if n, err := strconv.Atoi(string(row[0])); err == nil {
-				numbers = append(numbers, n)
+			n, err := strconv.Atoi(string(row[0]))
+			if err != nil {
+				n = noNumber
 			}
+			numbers = append(numbers, n)
 		}
 		return numbers, nil
 	}
@@ -268,7 +274,7 @@ func (m *meanings) compareWrites(d *drawnTable, w drawnWrite) {
 	before, o := m.own(d, all), outcomes{}
 	if w.condition != "" {
 		if matches, ran := m.try(d, m.senders[0], "SELECT", "SELECT n FROM # WHERE "+w.condition+" ALLOW FILTERING"); ran {
-			w.matches = fmt.Sprint(matches)
+			w.matches = fmt.Sprint(slices.DeleteFunc(matches, func(n int) bool { return n == noNumber }))
 		}
 	}
 	for _, s := range m.sendersOf(d) {

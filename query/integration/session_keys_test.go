@@ -20,9 +20,6 @@ func TestKeysInCQL(t *testing.T) {
 	c.cql(insert, "ok", []byte(strings.Repeat("x", 65535)))
 	c.cql(insert, leftOut, []byte(strings.Repeat("x", 65536)))
 	c.cql(insert, leftOut, []byte{})
-
-	c.cql("CREATE INDEX folded ON ks.t (s) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}", "ok")
-	c.cql("CREATE INDEX exact ON ks.t (s) USING 'global'", "ok .* compares its text exactly.*")
 }
 
 func TestUniqueIndexOverAStoredNegativeZero(t *testing.T) {

@@ -98,20 +98,6 @@ func TestInsertSelectWarnsOfColumnOrderAndEqualKeys(t *testing.T) {
 	})
 }
 
-func TestPagingBySharedTokensWarns(t *testing.T) {
-	c := startTwoClients(t)
-	c.script("CREATE TABLE urls (k text PRIMARY KEY) WITH ordered = true; " +
-		"CREATE TABLE ids (k bigint PRIMARY KEY) WITH ordered = true; CREATE TABLE hashed (k text PRIMARY KEY)")
-	for from, warns := range map[string]bool{
-		"urls WHERE token(k) > 0 LIMIT 9": true, "urls WHERE token(k) > 0": false, "urls WHERE k > 'a' ORDER BY k LIMIT 9": false,
-		"ids WHERE token(k) > 0 LIMIT 9": false, "hashed WHERE token(k) > 0 LIMIT 9": false,
-	} {
-		c.cql("SELECT k FROM "+from, map[bool]string{true: "ok .* skips rows.*", false: "ok"}[warns])
-		c.warns(map[string]bool{"SELECT k FROM " + from: warns})
-	}
-	c.cql("SELECT k FROM urls WHERE token(k) > token('a') LIMIT 9", "ok")
-}
-
 func TestFirstQueryWithoutASnapshotAtOneWarns(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int PRIMARY KEY)")

@@ -232,6 +232,7 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 	}
 	array = k.asArray(array)
 	switch {
+	case k.decidesEquality(value):
 	case array.Fixed() && e.Operator == "=" && !all:
 		return eval.Form(eval.OpInArray, boolean, value, array)
 	case array.Fixed() && e.Operator == "<>" && all:
@@ -243,6 +244,9 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 		{Expr: eval.Column(1, "element", array.Type.Elems[0]), name: "element"},
 	})
 	k.scope.fields[0].Collation = collationOf(value, array)
+	if array.Fixed() {
+		k.scope.fields[0].Matching, k.scope.fields[1].Matching = value.Matching, constantElement
+	}
 	name := func(name string) *syntax.Expr {
 		return &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{name}}
 	}

@@ -37,6 +37,9 @@ func commonDeclared(list []*eval.Expr) (d eval.Declared) {
 	if slices.ContainsFunc(list, func(e *eval.Expr) bool { return e.Width == 0 }) {
 		d.Width = 0
 	}
+	if len(list) > 0 && !slices.ContainsFunc(list, func(e *eval.Expr) bool { return e.Matching != list[0].Matching }) {
+		d.Matching = list[0].Matching
+	}
 	return d
 }
 

@@ -108,6 +108,8 @@ func (k *block) castByName(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 		args[0] = withEnum(args[0], nil)
 	} else if args[0].Width > 0 { // as a text, it has no padding
 		args[0] = eval.Form(eval.OpCast, text, args[0])
+	} else if args[0].Matching > 0 { // as a computed value, it compares as in PostgreSQL
+		args[0] = eval.Form(eval.OpCast, args[0].Type, args[0])
 	}
 	if x := k.timeCast(e, args); x != nil {
 		return x
@@ -146,5 +148,6 @@ func (k *block) call(e *syntax.Expr) *eval.Expr {
 	}
 	args := k.exprs(e.Args)
 	k.at = e.At
+	k.checkConstants(e)
 	return k.function(name, args...)
 }

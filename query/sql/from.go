@@ -83,6 +83,7 @@ func (b *binder) table(f *syntax.From) relation {
 		e := b.column(c.Name, scan.TypeOf(c))
 		if declared, ok := scan.Table.Column(c.Name); ok {
 			e.Declared = declaredOf(scan.Table, declared)
+			e.Matching = b.matchingOf(scan.Table, declared)
 		}
 		if e.Enum != nil {
 			b.noteObject(plan.Object{Keyspace: e.Enum.Keyspace, Name: e.Enum.Name, IsType: true})

@@ -83,6 +83,9 @@ func (b *binder) function(name string, args ...*eval.Expr) *eval.Expr {
 
 // resolve chooses the form or overload of a name. It changes args.
 func (b *binder) resolve(name string, args []*eval.Expr) *eval.Expr {
+	if x := b.overMatched(name, args); x != nil {
+		return x
+	}
 	if x := b.overNested(name, args); x != nil {
 		return x
 	}

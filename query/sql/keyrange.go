@@ -72,7 +72,7 @@ func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 	bound := func(ops ...string) []byte {
 		for _, op := range ops {
 			if values, _ := s.valuesOf(x, c, op); len(values) == 1 && len(values[0]) == size {
-				return values[0][:versionAt]
+				return values[0]
 			}
 		}
 		return nil
@@ -85,9 +85,12 @@ func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 	for version := range byte(versions) {
 		first, last := make([]byte, size), bytes.Repeat([]byte{0xff}, size)
 		first[versionAt], last[versionAt] = version<<4, version<<4|0xf
-		if version != 1 {
-			copy(first, from)
-			copy(last, to)
+		// In a keyspace, the reads also have the rows that only CQL's order puts into the range: see unlessCQLDiffers.
+		if version != 1 && from != nil && (s.Table.SQL || version <= from[versionAt]>>4) {
+			copy(first, from[:versionAt])
+		}
+		if version != 1 && to != nil && (s.Table.SQL || version >= to[versionAt]>>4) {
+			copy(last, to[:versionAt])
 		}
 		if version == 0 && from == nil && c.Kind == schema.Clustering {
 			first = []byte{} // CQL's empty value is before all others

@@ -44,15 +44,14 @@ func (b *binder) query(q *syntax.Query, s *scope) (r relation) {
 		sel = &syntax.Select{Items: []syntax.Item{{Expr: &syntax.Expr{Kind: syntax.Star}}}}
 	}
 	scans := b.Scans[first:]
-	if q.Limit != nil && len(scans) == 1 && plan.SharesTokens(scans[0].Table) && sel.Where != nil && sel.Where.Has(isTokenCall) {
-		b.Cautions.Caution(plan.TokenPagingWarning(scans[0].Table))
+	if q.Limit != nil && len(scans) == 1 && plan.SharesTokens(scans[0].Table) && pagesByToken(sel) && !b.inStoredView() {
+		b.at = sel.Where.At
+		eval.FailAs(sqlstate.FeatureNotSupported, "%s", plan.TokenPagingRefusal(scans[0].Table))
 	}
 	r = b.lock(b.selection(q, sel, r, s), q.Locks, scans)
 	b.closeDefinitions(s.with[len(s.with)-len(q.With):], &r.node)
 	return r
 }
-
-func isTokenCall(e *syntax.Expr) bool { return e.Kind == syntax.Call && e.Text == "token" }
 
 // define binds a table of WITH.
 func (b *binder) define(f *syntax.From, recursive bool, s *scope) *definition {

@@ -26,6 +26,9 @@ func (s *Scan) byIndex(x *eval.Run, except eval.Set) (best *Keys) {
 	if k := s.byGlobalIndex(x); k != nil {
 		return k
 	}
+	if k := s.byDecidingIndex(x); k != nil {
+		return k
+	}
 	cluster, _ := x.Source.(Cluster)
 	consider := func(k *Keys, leads []storeapi.Lead, unique bool) {
 		if k.cost = 1 + float64(entriesPerRead*len(leads)); cluster != nil && !unique && (best == nil || k.cost < best.cost) {

@@ -131,6 +131,9 @@ type binder struct {
 	rules  dialect.Rules // of the text that is being bound
 	tested dialect.Rules // those that the binding has depended on
 
+	matched     []tableColumn // see eval.Declared.Matching
+	changesRows bool          // the statement can update or delete rows by a condition
+
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
 	labels    *labelFinder            // nil unless a label of an enum is to be renamed
@@ -184,6 +187,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		b.changeView(st)
 		return nil
 	}
+	b.changesRows = changesRows(st)
 	b.charge(exprBytes * len(st.Markers))
 	for i := range st.Markers {
 		m := &eval.Expr{Op: eval.OpParam, Type: text, Index: i}

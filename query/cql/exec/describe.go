@@ -185,12 +185,8 @@ func (o *description) table(t *schema.Table) {
 	for _, statement := range t.AddConstraints() {
 		o.row(t.Keyspace, "constraint", t.Name, statement)
 	}
-	indexes := map[string]*schema.Index{}
-	for _, x := range t.Indexes {
-		indexes[x.Name] = x
-	}
-	for _, name := range sorted(indexes) {
-		o.row(t.Keyspace, "index", name, indexes[name].Create(t))
+	for _, x := range plan.CreationOrder(t) {
+		o.row(t.Keyspace, "index", x.Name, x.Create(t))
 	}
 	for _, v := range t.NamedViews() {
 		o.view(v.Of(t))

@@ -8,21 +8,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// exactMatchWarning returns a warning if a new index has given its column both an index that ignores case or accents and a
-// global one. The global index then decides what = means.
+// exactMatchWarning returns a warning if a table compares text exactly, in spite of the options of its new index.
 func exactMatchWarning(after *schema.Catalog, ch *schema.Change) string {
 	t, exists := after.Table(ch.Keyspace, ch.Name)
-	if ch.Op != schema.CreateIndex || !exists {
+	if ch.Op != schema.CreateIndex || !exists || !t.SQL || !(&schema.Index{Using: ch.Index.Using, Options: ch.Index.Options}).Analyses() {
 		return ""
 	}
-	global := func(x *schema.Index) bool { return x.Column == ch.Index.Column && x.IsGlobal() }
-	for _, x := range t.Indexes {
-		if x.Column == ch.Index.Column && x.Analyses() && !x.Cuts() && slices.ContainsFunc(t.Indexes, global) {
-			return fmt.Sprintf("Column %s has a global index, so = compares its text exactly, in spite of the options of "+
-				"index %s. Drop the global index to ignore case or accents.", x.Column, x.Name)
-		}
-	}
-	return ""
+	return fmt.Sprintf("Table %s compares text as PostgreSQL does. So SQL does not use this index, and CQL refuses the "+
+		"conditions on column %s that its options would change. Index lower(%[2]s) instead.", t.FullName(), ch.Index.Column)
 }
 
 // warnIfLeftOutOfViews warns of written rows that have no valid key in a materialized view.

@@ -115,7 +115,7 @@ func (r *Relation) match(env *Env) (bool, error) {
 	values := fixed[:0]
 	for i, col := range r.Columns {
 		v, err := r.part(env, col, testedValue(env, r.Ordinals[i], col, r.Key, r.Op, r.Operand.Parts...))
-		if v == nil || err != nil {
+		if v == nil || err != nil || len(v) == 0 && r.isNullIfEmpty(i) {
 			return false, err
 		}
 		values = append(values, v)
@@ -182,9 +182,27 @@ func (r *Relation) typeOf(i int) *types.Type {
 	return t
 }
 
+// isNullIfEmpty reports whether the zero-length value of column i, such as blobAsInt(0x), satisfies the relation as
+// little as a null, which it is to SQL and to drivers. Only = and IN find it, by naming it.
+func (r *Relation) isNullIfEmpty(i int) bool {
+	t := r.typeOf(i)
+	return r.Op != cql.Eq && r.Op != cql.In && r.Columns[i].Kind >= schema.Static && !isText(t) && t.Kind != types.Blob
+}
+
+// isZero reports whether a value is a float 0 or -0. Outside the primary key, the two are equal.
+func isZero(t *types.Type, v []byte) bool {
+	return t.Kind == types.Float && len(v) == 4 && types.Float32(v) == 0 ||
+		t.Kind == types.Double && len(v) == 8 && types.Float64(v) == 0
+}
+
 func (r *Relation) compare(a, b [][]byte) int {
-	for i := range r.Columns {
-		if c := compareValues(r.typeOf(i), a[i], b[i]); c != 0 {
+	for i, col := range r.Columns {
+		t := r.typeOf(i)
+		if r.by != nil && EqualByIndex(r.by, string(a[i]), string(b[i])) ||
+			col.Kind >= schema.Static && isZero(t, a[i]) && isZero(t, b[i]) {
+			continue
+		}
+		if c := compareValues(t, a[i], b[i]); c != 0 {
 			return c
 		}
 	}
@@ -230,7 +248,7 @@ func (r *Relation) contains(env *Env, v []byte) (bool, error) {
 		if col.Type.Kind == types.Map && (it.Index()%2 == 0) != key {
 			continue
 		}
-		if it.Type().Compare(it.Value(), want) == 0 {
+		if t := it.Type(); t.Compare(it.Value(), want) == 0 || isZero(t, want) && isZero(t, it.Value()) {
 			return !negative, nil
 		}
 	}

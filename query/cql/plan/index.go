@@ -66,7 +66,7 @@ func (c *compiler) createIndex(ch *Change, st *cql.CreateIndex) error {
 			return err
 		}
 	}
-	return nil
+	return c.checkFurtherIndex(ch, on.Column)
 }
 
 // indexOptions reads WITH OPTIONS of a custom index.

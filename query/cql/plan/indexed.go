@@ -16,6 +16,9 @@ func serves(x *schema.Index, r *Relation, col *schema.Column) bool {
 	if x.Column != col.Name || r.Token || r.Field >= 0 || isVector(x, col) {
 		return false
 	}
+	if r.by != nil { // the terms of any other index would find other rows
+		return x == r.by && (r.Op == cql.Eq || r.Op == cql.Like)
+	}
 	if x.IsGlobal() {
 		return r.Op == cql.Eq || r.Op == cql.In && len(r.Columns) == 1
 	}
@@ -28,10 +31,10 @@ func serves(x *schema.Index, r *Relation, col *schema.Column) bool {
 		return r.Op == cql.Eq && r.Key != nil
 	}
 	if x.Analyses() && (x.Cuts() || col.Kind == schema.PartitionKey || col.Kind == schema.Clustering) {
-		return r.Op == cql.Like && likes(x, col)
+		return false
 	}
 	slice := r.Op >= cql.Less && r.Op <= cql.GreaterEq
-	return r.Op == cql.Eq || r.Op == cql.Like && likes(x, col) || slice && hasRanges(x.Class(), col.Type)
+	return r.Op == cql.Eq || slice && hasRanges(x.Class(), col.Type)
 }
 
 // hasRanges reports whether an index of a class answers < and > on a type.

@@ -29,7 +29,14 @@ func (w *Where) Leads(env *Env) ([]storeapi.Lead, error) {
 		}
 		id := w.Table.Indexes[i].Storage
 		same := slices.IndexFunc(ranges, func(l storeapi.Lead) bool { return l.Match.Index == id })
-		switch one, low, high := r.sought(want[0]); {
+		one, low, high := r.sought(want[0])
+		if r.Columns[0].Kind >= schema.Static && !w.Table.Indexes[i].Sorted && isZero(r.Operand.Parts[0].Type, want[0]) {
+			one, low, high = nil, nil, nil
+			if r.Op != cql.Contains && r.Op != cql.ContainsKey && r.Key == nil {
+				low, high = zeroBounds(r.Op, len(want[0]))
+			}
+		}
+		switch {
 		case one != nil:
 			terms = append(terms, storeapi.Lead{Match: &storeapi.Match{Index: id, Value: one}})
 		case low == nil && high == nil:
@@ -42,6 +49,24 @@ func (w *Where) Leads(env *Env) ([]storeapi.Lead, error) {
 		}
 	}
 	return w.withSorted(append(terms, ranges...)), nil
+}
+
+// bothZeros returns -0 and 0 as floats of a size.
+func bothZeros(size int) (negative, positive []byte) {
+	negative = make([]byte, size)
+	negative[0] = 0x80
+	return negative, make([]byte, size)
+}
+
+// zeroBounds returns the bounds of the terms that may compare so with a float zero. -0 and 0 have a term each.
+func zeroBounds(op cql.Operator, size int) (from, to []byte) {
+	switch from, to = bothZeros(size); {
+	case op == cql.Eq:
+		return from, to
+	case low(op):
+		return from, nil
+	}
+	return nil, to
 }
 
 // withSorted replaces the values in the leads of sorted indexes by terms.
@@ -76,6 +101,11 @@ func (w *Where) GlobalLead(env *Env) (best *storeapi.Match, err error) {
 			points, err := r.points(env)
 			if err != nil {
 				return nil, err
+			}
+			zero := func(p [][]byte) bool { return isZero(col.Type, p[0]) }
+			if i := slices.IndexFunc(points, zero); i >= 0 && col.Kind >= schema.Static {
+				negative, positive := bothZeros(len(points[i][0]))
+				points = append(slices.DeleteFunc(points, zero), [][]byte{negative}, [][]byte{positive})
 			}
 			if best != nil && len(best.Global) <= len(points) {
 				continue

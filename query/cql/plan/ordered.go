@@ -174,18 +174,21 @@ func SharesTokens(t *schema.Table) bool {
 	return len(t.PartitionKey) > 1 || !fits
 }
 
-// TokenPagingWarning is the warning of a query that pages by the numbers of tokens, although SharesTokens holds.
-func TokenPagingWarning(t *schema.Table) string {
-	return fmt.Sprintf("Table %s is ordered, so many keys can share a token, and paging by tokens skips rows. "+
+// TokenPagingRefusal is the message for a query that pages by the numbers of tokens, although SharesTokens holds. Such a
+// query has a LIMIT and a lower bound of tokens. With an upper bound too, it is one part of a split scan, as Spark sends
+// it, unless it selects the token from which to go on.
+func TokenPagingRefusal(t *schema.Table) string {
+	return fmt.Sprintf("Table %s is ordered, so many keys can share a token, and paging by tokens would skip rows. "+
 		"Page by the key itself: WHERE key > ? ORDER BY key", t.FullName())
 }
 
-// pagesByToken reports a LIMIT beside token(k) > number. Without LIMIT, adjacent ranges of tokens miss no row.
+// pagesByToken reports a query for TokenPagingRefusal. Without LIMIT, adjacent ranges of tokens miss no row.
 func (s *Select) pagesByToken() bool {
-	skips := func(r *Relation) bool {
-		return (r.Op == cql.Greater || r.Op == cql.GreaterEq) && !s.Where.comparesKeys(r)
+	skips := func(r *Relation) bool { return low(r.Op) && !s.Where.comparesKeys(r) }
+	if s.Limit == nil || s.Near != nil || !slices.ContainsFunc(s.Where.Tokens, skips) {
+		return false
 	}
-	return s.Limit != nil && s.Near == nil && slices.ContainsFunc(s.Where.Tokens, skips)
+	return len(s.Where.Tokens) == 1 || slices.ContainsFunc(s.Exprs, func(x *Expr) bool { return x.Op == OpToken })
 }
 
 // ComparesKeys reports whether TokenBounds has any.

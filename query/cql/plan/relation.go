@@ -30,9 +30,10 @@ type Relation struct {
 	Field    int       // of column.field = …; -1
 	Token    bool
 
-	by    *schema.Index // of LIKE: the index whose terms are compared
-	whole bool          // of LIKE: it has no wildcards
-	text  cql.Node
+	by       *schema.Index // whose terms are compared, or nil
+	whole    bool          // of LIKE: it has no wildcards
+	postgres bool          // of LIKE: the table's patterns are PostgreSQL's
+	text     cql.Node
 }
 
 // plain says that it restricts whole columns.
@@ -86,14 +87,17 @@ func (c *compiler) relation(r *cql.Relation) (*Relation, error) {
 	case cql.OnElement, cql.OnField:
 		return rel, c.partRelation(r, rel)
 	}
-	return rel, c.columnRelation(r, rel)
+	if err := c.columnRelation(r, rel); err != nil {
+		return nil, err
+	}
+	return rel, c.useDecidingIndex(rel)
 }
 
 func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 	col := rel.Columns[0]
 	switch r.Op {
 	case cql.Like, cql.NotLike:
-		if r.Op == cql.Like && hasLike(c.table, col) {
+		if r.Op == cql.Like && PatternIndex(c.table, col) != nil {
 			return c.operand(r, rel, col.Type, col.Name)
 		}
 		return refuse(dberr.UnsupportedRestriction, r,

@@ -91,6 +91,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.leaveToSQL(list, st.OrderBy); err != nil {
+		return nil, err
+	}
 	if s.Where, err = c.selectWhere(st, list); err != nil {
 		return nil, err
 	}
@@ -111,7 +114,7 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	}
 	c.warnAggregate(s)
 	if SharesTokens(s.Table) && s.pagesByToken() {
-		c.plan.Warn(WarnAlways, TokenPagingWarning(s.Table))
+		return nil, at(s.Where.Tokens[0].text, "%s", TokenPagingRefusal(s.Table))
 	}
 	return s, nil
 }

@@ -297,6 +297,9 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 // modified compiles the WHERE of UPDATE and DELETE: keys only.
 func (c *compiler) modified(where []cql.Relation, w *Write, kind string) error {
 	list, err := c.relations(where)
+	if err == nil && w.Timestamp == nil { // With a timestamp, the write copies one that was made in the stored order.
+		err = c.leaveToSQL(list, nil)
+	}
 	if err != nil {
 		return err
 	}

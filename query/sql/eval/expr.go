@@ -56,6 +56,8 @@ type Declared struct {
 	Enum  *Enum // also of an array's elements
 	// Collation is zero also where it follows from the expression's arguments.
 	Collation Collation
+	// Matching, if not 0, is the binder's number for a column whose table has a say in its comparisons. It may be of any type.
+	Matching int
 }
 
 // Collation says how a text is ordered.

@@ -146,6 +146,27 @@ func Compare(op string, a, b *Expr) *Expr {
 	}, a, b)
 }
 
+// CompareBothWays is Compare, but calls differs for a row in which another order of the CQL values has the other result.
+func CompareBothWays(op string, a, b *Expr, other func(a, b []byte) int, differs func(args []*Vector, i int)) *Expr {
+	gives, plain := comparisons[op], Compare(op, a, b)
+	if ClassOf(a.Type) != Strings { // the fast paths compare numbers without the kernel, if they know the operator
+		op += " (AS STORED)"
+	}
+	return call(op, boolean, func(out *Vector, args []*Vector) {
+		plain.kernel(out, args)
+		var left, right []byte
+		for i, null := range out.Null {
+			if null {
+				continue
+			}
+			left, right = args[0].appendValue(left[:0], i), args[1].appendValue(right[:0], i)
+			if gives[outcome(other(left, right))] != out.I[i] {
+				differs(args, i)
+			}
+		}
+	}, a, b)
+}
+
 // OpSame is the equality by which NULL is NULL.
 const OpSame = "IS NOT DISTINCT FROM"
 

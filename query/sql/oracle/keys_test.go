@@ -38,12 +38,14 @@ func TestOrderOfKeysInBothLanguages(t *testing.T) {
 	s.must("SET language = 'auto'", "INSERT INTO t (p, u, n) VALUES (1, blobAsUuid(0x), 0)")
 	s.wantRows("SELECT n FROM t WHERE p = 1 ORDER BY u", "0; 1; 2")
 	s.must("SET language = 'sql'")
-	s.wantRows("SELECT n FROM t WHERE p = 1 AND u < "+early, strings.Join(s.ask("SELECT n FROM t WHERE u < "+early).rows, "; "))
+	s.wantState("SELECT n FROM t WHERE p = 1 AND u < "+early, "0A000")
+	s.wantRows("SELECT n FROM t WHERE p = 1 AND u::uuid < "+early, "2")
 }
 
 func TestBindParametersAndCopyCompareAsSQL(t *testing.T) {
 	startNode(t)
 	s := nodedbSession(t, "ks")
+	s.must("CREATE SCHEMA plain")
 	for _, c := range []struct{ of, values, condition, parameter string }{
 		{"uuid", "('90000000-0000-4000-8000-000000000000'), ('10000000-0000-4000-8000-000000000000')",
 			">=", "80000000-0000-0000-0000-000000000000"},
@@ -51,15 +53,16 @@ func TestBindParametersAndCopyCompareAsSQL(t *testing.T) {
 		{"double precision", "('-0'), ('-1')", ">=", "0"},
 		{"char(3)", "('a'), ('b')", "=", "a  "},
 	} {
-		s.must("CREATE TABLE t (p int DEFAULT 1, c "+c.of+", PRIMARY KEY (p, c))", "INSERT INTO t (c) VALUES "+c.values)
+		s.must("CREATE TABLE plain.t (p int DEFAULT 1, c "+c.of+", PRIMARY KEY (p, c)) WITH (transactional_mode = 'off')",
+			"INSERT INTO plain.t (c) VALUES "+c.values)
 		for _, verb := range []string{"SELECT c", "DELETE"} {
-			statement := verb + " FROM t WHERE p = 1 AND c " + c.condition + " $1"
+			statement := verb + " FROM plain.t WHERE p = 1 AND c " + c.condition + " $1"
 			res := s.conn.ExecParams(t.Context(), statement, [][]byte{[]byte(c.parameter)}, nil, nil, nil).Read()
 			if res.Err != nil || res.CommandTag.RowsAffected() != 1 {
 				t.Errorf("%s of %s: got %s, %v; want one row", statement, c.of, res.CommandTag, res.Err)
 			}
 		}
-		s.must("DROP TABLE t")
+		s.must("DROP TABLE plain.t")
 	}
 	s.must("CREATE SCHEMA s", "CREATE TABLE s.t (n numeric, f float8, PRIMARY KEY (n, f))", "INSERT INTO s.t VALUES (1, 0)")
 	for _, row := range []string{"1.0\t0\n", "1\t-0\n"} {

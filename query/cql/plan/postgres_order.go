@@ -1,0 +1,64 @@
+package plan
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// A table of a schema or a database compares values as PostgreSQL does. CQL leaves to SQL the statements for which it would
+// find other rows, or return them in another order.
+
+// leaveToSQL refuses such a statement, with a reason for which the planner tries SQL. Statements that a node has built,
+// such as the reads of SQL's scans, have no place in a text, and keep the stored order.
+func (c *compiler) leaveToSQL(list []*Relation, order []cql.Ordering) error {
+	if !c.table.SQL {
+		return nil
+	}
+	const message = "Table %s compares column %s as PostgreSQL does, which only SQL can do: " +
+		"use the language sql, without the clauses that only CQL has"
+	for _, r := range list {
+		for _, col := range r.Columns {
+			if r.plain() && r.text.Position().Line > 0 && r.differsInPostgres(col) {
+				return refuse(dberr.UnsupportedRestriction, r.text, message, c.table.FullName(), col.Name)
+			}
+		}
+	}
+	for _, o := range order {
+		if col, ok := c.table.Column(o.Column.Name); ok && o.Column.Line > 0 && hasPostgresOrder(col) {
+			return refuse(dberr.UnsupportedClause, o.Column, message, c.table.FullName(), col.Name)
+		}
+	}
+	return nil
+}
+
+// hasPostgresOrder reports whether PostgreSQL's order of a column is not the stored one.
+func hasPostgresOrder(col *schema.Column) bool {
+	return kindOf(col.Type, types.UUID, types.Inet) || col.IsEnum() || col.Collation() != ""
+}
+
+func (r *Relation) differsInPostgres(col *schema.Column) bool {
+	if r.Op >= cql.Less && r.Op <= cql.GreaterEq && hasPostgresOrder(col) {
+		return true
+	}
+	written, ok := r.text.(*cql.Relation)
+	if !ok || r.Op > cql.NotIn {
+		return false
+	}
+	return slices.ContainsFunc(append([]cql.Expr{written.Value}, written.Values...), func(e cql.Expr) bool {
+		number, ok := e.(*cql.Constant)
+		switch {
+		case !ok:
+			return false
+		case col.Type.Kind == types.Float: // PostgreSQL compares a real with a literal as a double
+			f, err := strconv.ParseFloat(number.Text, 64)
+			return err == nil && !math.IsNaN(f) && float64(float32(f)) != f
+		}
+		return col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey // 1.0 and 1.00 have different tokens
+	})
+}
