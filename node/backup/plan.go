@@ -133,6 +133,8 @@ type planner struct {
 	*request
 	restorePlan
 	catalog *schema.Catalog // live, after the statements so far
+	// afterViews plans the indexes of columns whose text an index analyses. CREATE VIEW would refuse their conditions.
+	afterViews []func()
 }
 
 func planRestore(r request) (*restorePlan, error) {
@@ -161,6 +163,9 @@ func planRestore(r request) (*restorePlan, error) {
 	p.createSequences()
 	p.addConstraints()
 	p.createSQLViews()
+	for _, planIndex := range p.afterViews {
+		planIndex()
+	}
 	p.setProperties()
 	p.enableRecovery()
 	err := p.finishTables()
@@ -539,19 +544,27 @@ func (r *request) createIndex(index *schema.Index, from, to *schema.Table) strin
 }
 
 func (k *keyspacePlanner) createIndexes(from, to *schema.Table) {
-	for _, index := range from.Indexes {
-		x := *index
-		x.Name = derivedName(x.Name, from, to)
-		switch table, other := k.keyspace().Index(x.Name); {
-		case other == nil:
-			k.addOrLeaveOut(&k.after, "Index "+k.name+"."+x.Name, k.createIndex(index, from, to))
-			if mayBecomeStricter(index, from) {
-				k.byForm[k.createIndex(index, from, to)] = k.createByForm(index, from, to)
-			}
-		case unlessThere("INDEX", other.Create(table)) != k.createIndex(index, from, to):
-			k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
-				k.name, x.Name, table.Name, strings.Replace(k.createIndex(index, from, to), " IF NOT EXISTS", "", 1))
+	for _, index := range plan.CreationOrder(from) {
+		analyses := func(x *schema.Index) bool { return x.Column == index.Column && x.Analyses() }
+		if !from.SQL && slices.ContainsFunc(from.Indexes, analyses) {
+			k.afterViews = append(k.afterViews, func() { k.planIndex(index, from, to) })
+		} else {
+			k.planIndex(index, from, to)
 		}
+	}
+}
+
+func (k *keyspacePlanner) planIndex(index *schema.Index, from, to *schema.Table) {
+	name := derivedName(index.Name, from, to)
+	switch table, other := k.keyspace().Index(name); {
+	case other == nil:
+		k.addOrLeaveOut(&k.after, "Index "+k.name+"."+name, k.createIndex(index, from, to))
+		if mayBecomeStricter(index, from) {
+			k.byForm[k.createIndex(index, from, to)] = k.createByForm(index, from, to)
+		}
+	case unlessThere("INDEX", other.Create(table)) != k.createIndex(index, from, to):
+		k.note("Index %s.%s is skipped, because an index on %s has the same name. Create it under another name: %s",
+			k.name, name, table.Name, strings.Replace(k.createIndex(index, from, to), " IF NOT EXISTS", "", 1))
 	}
 }
 
