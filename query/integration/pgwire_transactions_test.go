@@ -255,18 +255,9 @@ func TestCopyInTransactions(t *testing.T) {
 	says(t, c, "SELECT * FROM a", "SELECT 11010")
 }
 
-// A transaction that has outgrown the limits of plain tables cannot be undone, and must not seem to be.
-func TestOutgrownTransactionSaysSo(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	c := eval.Must(pgconn.Connect(t.Context(), openSchema(t)+" user=postgres sslmode=disable"))
-	const load = "CREATE TABLE ks.a (k int PRIMARY KEY, v text); " +
-		"INSERT INTO ks.a (k, v) SELECT i, repeat('x', 100000) FROM generate_series(1, 200) AS i; "
-	for _, text := range []string{"BEGIN; " + load + "ROLLBACK", "BEGIN; SAVEPOINT s; " + load + "ROLLBACK TO s"} {
-		exchange(c, "DROP TABLE IF EXISTS ks.a")
-		if got := exchange(c, text); !strings.Contains(got, "WARNING 01000, ROLLBACK") {
-			t.Errorf("%s: %s", text, got)
-		}
-	}
+func TestATransactionOnPlainTablesIsOneOrIsRefused(t *testing.T) {
+	open(t)
+	replay(t, "testdata/pgwire/plain.txt", "port=15432 dbname=ks host="+address)
 }
 
 // What fits the buffer must fit the round that commits it.

@@ -75,7 +75,8 @@ func replay(t *testing.T, file, server string, opened ...func(c *pgconn.PgConn, 
 
 // recorded reports whether a transcript has PostgreSQL's responses.
 func recorded(file string) bool {
-	return !slices.Contains([]string{"conflicts.txt", "locks.txt", "migrations.txt", "nodedb.txt", "overtaken.txt"}, filepath.Base(file))
+	own := []string{"conflicts.txt", "locks.txt", "migrations.txt", "nodedb.txt", "overtaken.txt", "plain.txt"}
+	return !slices.Contains(own, filepath.Base(file))
 }
 
 // TestAsPostgreSQL compares sessions with those of a real PostgreSQL, message by message.

@@ -3,7 +3,6 @@ package sqlsession
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -94,19 +93,14 @@ func (c *Connection) Finish(ctx context.Context) error {
 // commit commits the transaction's writes and schema changes. If that succeeds, it begins the next transaction.
 func (c *Connection) commit(ctx context.Context) error {
 	err := c.data.Commit(ctx, c.engine, &c.session, c.level)
-	c.sendCommitWarnings()
+	if c.data.warning != "" {
+		c.warn(sqlstate.Warning, c.data.warning)
+		c.data.warning = ""
+	}
 	if err == nil {
 		c.beginNext()
 	}
 	return err
-}
-
-// sendCommitWarnings sends the warnings about committed rows. Rows that have committed early stay after a rollback.
-func (c *Connection) sendCommitWarnings() {
-	for _, w := range c.data.warnings {
-		c.warn(sqlstate.Warning, w)
-	}
-	c.data.warnings = nil
 }
 
 // beginNext ends the block, and begins the next. REQUIRES: the transaction's writes are committed or discarded.
@@ -123,7 +117,6 @@ func (c *Connection) beginNext() {
 // rollBack undoes the transaction, and begins the next.
 func (c *Connection) rollBack() {
 	c.data.RollBack()
-	c.sendCommitWarnings()
 	c.returnTo(c.block.start)
 	c.beginNext()
 }
@@ -134,23 +127,11 @@ func (c *Connection) returnTo(s savepoint) {
 	c.follow()
 }
 
-func (c *Connection) outgrownNote() string {
-	note := "the transaction has outgrown its limits, or has altered a table after writing to it, so rows that it has " +
-		"written are not rolled back"
-	if kept := c.data.Kept(); kept != "" {
-		note += ", and " + kept
-	}
-	return note
-}
-
-// Fail aborts the transaction after any error. It returns the error for the client, which names the writes that remain.
+// Fail aborts the transaction after any error. It returns that error.
 // A block outlasts a refusal that asks for confirmation, because its statement has not run and may be sent again.
 func (c *Connection) Fail(err error) error {
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.ConfirmSQL && c.block.explicit {
 		return err
-	}
-	if c.data.Outgrown() {
-		err = fmt.Errorf("%w; %s", err, c.outgrownNote())
 	}
 	switch n := len(c.block.savepoints); {
 	case !c.block.explicit:
@@ -200,9 +181,6 @@ func (c *Connection) end(ctx context.Context, cmd *syntax.Command) (tag string, 
 	before := c.settings.current
 	if tag = cmd.Verb; c.block.failed || tag == "ROLLBACK" {
 		tag = "ROLLBACK"
-		if c.data.Outgrown() {
-			c.warn(sqlstate.Warning, c.outgrownNote())
-		}
 		c.rollBack()
 	} else if err := c.commit(ctx); err != nil {
 		c.rollBack()
@@ -243,9 +221,6 @@ func (c *Connection) leaveSavepoint(cmd *syntax.Command) error {
 		case cmd.Verb == "RELEASE":
 			c.dropSavepoints(i)
 		default:
-			if c.data.Spilled() {
-				c.warn(sqlstate.Warning, c.outgrownNote())
-			}
 			c.dropSavepoints(i + 1)
 			c.returnTo(s)
 			if err := c.data.RollBackTo(s.writes); err != nil {
@@ -267,7 +242,7 @@ func (c *Connection) dropSavepoints(n int) {
 	c.block.savepoints = slices.Delete(c.block.savepoints, n, len(c.block.savepoints))
 }
 
-// lock runs LOCK TABLE. pg_dump sends it for all tables, so one without locks gets only a warning.
+// lock runs LOCK TABLE. pg_dump sends it for all tables, so in a read-only transaction a plain table gets only a warning.
 func (c *Connection) lock(ctx context.Context, cmd *syntax.Command) error {
 	if !c.Script {
 		if err := c.block.require("LOCK TABLE"); err != nil {
@@ -282,6 +257,9 @@ func (c *Connection) lock(ctx context.Context, cmd *syntax.Command) error {
 		locked, err := locker{c.engine, &c.session, c.session.Locks}.lockExplicitly(ctx, p, cmd.Mode, cmd.NoWait)
 		if err != nil {
 			return interrupted(ctx, err)
+		}
+		if !locked && !c.settings.readOnly() {
+			return errNoLocks(table)
 		}
 		if !locked && !c.block.warned {
 			c.block.warned = true

@@ -239,10 +239,15 @@ func (c *Connection) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error
 	return p, nil
 }
 
+// placeStatement tells the transaction where the next statement is in it.
+func (c *Connection) placeStatement() {
+	c.data.Block, c.data.Alone, c.data.Last = c.block.explicit, c.Last && !c.Script, c.Last
+}
+
 // Start takes a statement's table locks, and checks that the transaction allows the statement. It returns the plan to
 // run, because the schema may have changed since Plan, and with it masks and the required permissions.
 func (c *Connection) Start(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
-	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
+	c.placeStatement()
 	if err := c.session.AwaitLocks(ctx, c.engine, p); err != nil {
 		return nil, interrupted(ctx, err)
 	}
@@ -258,7 +263,8 @@ func (c *Connection) Start(ctx context.Context, p *plan.Plan) (*plan.Plan, error
 func (c *Connection) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
 	c.backend.lend(c.settings)
 	params.Began = c.began()
-	c.data.Block, c.data.Alone = c.block.explicit, c.Last && !c.Script
+	c.placeStatement()
+	c.data.Last = c.Last || params.Rows != nil && !c.Script // A server cannot look past the data of COPY.
 	res, err := c.engine.Run(settings.WithBackend(ctx, &c.backend), &c.session, p, params)
 	nameTable(err, p)
 	if err != nil {
@@ -304,7 +310,7 @@ func (c *Connection) takesEffectAtOnce(p *plan.Plan) bool {
 	if IsDefinition(p) {
 		return c.data.draft == nil
 	}
-	return !c.block.explicit && (p.Writes() != nil || slices.ContainsFunc(WrittenBy(p), (*schema.Table).MayGetPlainWrites))
+	return c.data.standsAlone() && (p.Writes() != nil || slices.ContainsFunc(WrittenBy(p), (*schema.Table).MayGetPlainWrites))
 }
 
 // warnOfWeakLevel warns of the session's first query that would have seen whole transactions at a higher level.
@@ -324,8 +330,9 @@ func (c *Connection) warnOfWeakLevel(p *plan.Plan, level consistency.Level) {
 
 // Snapshot fixes which of the transaction's writes a query sees, for a cursor that starts later.
 func (c *Connection) Snapshot(ctx context.Context, planned *plan.Plan, p *exec.Params) (err error) {
-	c.data.Block, c.data.Alone, c.block.queried = c.block.explicit, false, true
-	if st := statementOf(&c.session, planned, p); c.data.needsBuffer(planned, &st) {
+	c.data.Block, c.data.Alone, c.data.Last, c.block.queried = c.block.explicit, false, false, true
+	st := statementOf(&c.session, planned, p)
+	if _, err = c.data.admitReads(c.engine, &c.session, planned, &st); err == nil && c.data.needsBuffer(planned, &st) {
 		p.Buffer, err = c.data.view(ctx, c.engine, st)
 	}
 	return err

@@ -298,8 +298,7 @@ func (l locker) lockExplicitly(ctx context.Context, query *plan.Plan, modeName s
 			continue
 		}
 		if !t.Transactional() {
-			return false, wire.Errorf(wire.CodeInvalid, "table %s is not transactional, so LOCK TABLE is accepted only "+
-				"IN ACCESS SHARE MODE", t.FullName()).WithState(sqlstate.FeatureNotSupported)
+			return false, errNoLocks(t.FullName())
 		}
 		const mayLock = schema.MayModify | schema.MayUpdate | schema.MayDelete | schema.MayTruncate
 		needs.Needs = append(needs.Needs, plan.Need{May: mayLock, On: schema.TableResource(t.Keyspace, t.Name)})
@@ -309,4 +308,9 @@ func (l locker) lockExplicitly(ctx context.Context, query *plan.Plan, modeName s
 		err = l.lockTable(ctx, query.Tables[i], mode, policy)
 	}
 	return locked, err
+}
+
+func errNoLocks(table string) error {
+	return wire.Errorf(wire.CodeInvalid, "table %s is not transactional, so it cannot be locked: set its transactional_mode, "+
+		"or use pg_advisory_xact_lock", table).WithState(sqlstate.FeatureNotSupported)
 }

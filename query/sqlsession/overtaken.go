@@ -20,7 +20,9 @@ import (
 // AwaitSchemaChanges takes the table locks of a statement that writes or locks rows, as PostgreSQL does when it parses
 // one. It reports whether the catalog has changed since Plan.
 func (c *Connection) AwaitSchemaChanges(ctx context.Context, p *plan.Plan) (changed bool, err error) {
-	if IsDefinition(p) || !DependsOnAlone(p) {
+	body, isSQL := p.Body.(*sql.Statement)
+	takesLocks := isSQL && body.Locks || slices.ContainsFunc(WrittenBy(p), (*schema.Table).Transactional)
+	if IsDefinition(p) || !takesLocks {
 		return false, nil
 	}
 	if err := c.session.AwaitLocks(ctx, c.engine, p); err != nil {

@@ -16,7 +16,7 @@ import (
 
 // discardTemporary drops the connection's temporary tables, views and sequences in its transaction.
 func (c *Connection) discardTemporary(ctx context.Context) error {
-	c.data.Block, c.data.Alone = c.block.explicit, false
+	c.data.Block, c.data.Alone, c.data.Last = c.block.explicit, false, false
 	k, ok := c.data.Engine(c.engine).Catalog().Keyspace(c.session.Settings.Temporary)
 	if !ok {
 		return nil

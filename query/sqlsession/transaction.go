@@ -20,7 +20,6 @@ import (
 	"github.com/nodedb/nodedb/query/transaction"
 	"github.com/nodedb/nodedb/query/transaction/draft"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -37,9 +36,10 @@ const (
 // empty transaction. It is not safe for concurrent use. The caller must end it with Commit or RollBack.
 type Transaction struct {
 	Block bool // BEGIN has run
-	Alone bool // no statement follows the next one before the transaction ends
+	Alone bool // no statement follows the next one before the transaction ends, and that is no part of a query string
+	Last  bool // likewise, but the statement may be the last of a query string
 
-	warnings []string // of commits, early ones included; they outlast the transaction, until the client has them
+	warning string // of the commit; it outlasts the transaction, until the client has it
 
 	owner       *locks.Owner  // the session's locks, or nil
 	lockMark    int64         // the owner's locks up to this mark outlast the transaction
@@ -47,27 +47,15 @@ type Transaction struct {
 
 	buffer *transaction.Buffer // nil until a statement requires a buffer
 	role   string              // the role that runs the statements
-	warned bool                // the client knows that a schema change has taken effect at once
 	marked bool                // the transaction has had a savepoint
 
 	draft   *draft.Draft // nil until the transaction changes the schema, or is large
 	engine  Engine       // plans and runs statements under draft
 	unknown bool         // the rows may or may not have committed
-	// overwritten has, for each table, a savepoint after its last UPDATE or DELETE.
-	overwritten map[row.StorageID]int64
-	filled      []filledRows
-	// altered has the tables that the transaction has altered without a draft, and has not locked yet.
-	altered []row.StorageID
 	// shortLived has the ids of the temporary tables with ON COMMIT DROP.
 	shortLived [][16]byte
 	// undo reverses the effects that are neither rows nor schema changes. A rollback runs the last function first.
 	undo []func()
-	// tied says that the rows and the draft must commit together, although BEGIN has not run: see runBesideDraft.
-	tied bool
-	// untied says that tied rows had to commit early. The draft then keeps the changes that those rows rely on.
-	untied bool
-	// split says that the transaction has outgrown its limits, and has committed its earlier statements.
-	split bool
 
 	// Without BEGIN, steps run again after a conflict. The client cannot notice that, if each returns the same result.
 	steps []step
@@ -100,7 +88,7 @@ func (t *Transaction) RollBack() {
 	if t.owner != nil {
 		t.owner.ReleaseAfter(t.lockMark)
 	}
-	*t = Transaction{owner: t.owner, lockMark: t.lockMark, warnings: t.warnings}
+	*t = Transaction{owner: t.owner, lockMark: t.lockMark, warning: t.warning}
 }
 
 func (t *Transaction) undoAfter(kept int) {
@@ -111,20 +99,6 @@ func (t *Transaction) undoAfter(kept int) {
 
 // HasBuffer is false if the transaction has nothing to commit.
 func (t *Transaction) HasBuffer() bool { return t.buffer != nil }
-
-// Outgrown reports whether the transaction has exceeded its limits, and so has written rows that no rollback removes.
-func (t *Transaction) Outgrown() bool { return t.split || t.buffer != nil && t.buffer.Outgrown() }
-
-// Kept says what else a rollback leaves of a transaction that has outgrown its limits, or is "".
-func (t *Transaction) Kept() string {
-	if t.draft == nil {
-		return ""
-	}
-	return t.draft.Kept()
-}
-
-// Spilled reports whether the transaction has written rows that no RollBackTo removes.
-func (t *Transaction) Spilled() bool { return t.Outgrown() || t.buffer != nil && t.buffer.Spilled() }
 
 // Savepoint is a state of a transaction.
 type Savepoint struct {
@@ -176,30 +150,21 @@ func (t *Transaction) RollBackTo(to Savepoint) error {
 		t.rollBackDraft(savepoint)
 	}
 	lost := t.buffer.Forgot(savepoint)
-	for id, last := range t.overwritten {
-		if table, ok := t.buffer.SpilledInto(id); ok && last > savepoint {
-			lost = table
-		}
-	}
 	if lost == nil {
-		return t.checkFilled(savepoint)
+		return nil
 	}
-	return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has outgrown its limits, and "+
+	return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint: the transaction has written so much that it "+
 		"no longer has the rows of table %s as they were then. ROLLBACK the whole transaction",
 		lost.FullName()).WithState(sqlstate.ProgramLimitExceeded)
 }
 
 // Commit ends a session's transaction, also if it fails.
 func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level consistency.Level) (err error) {
-	warning := ""
-	defer func() {
-		t.warnings = t.warningsWith(warning)
-		t.RollBack()
-	}()
+	defer t.RollBack()
 	if err := t.dropShortLived(ctx, e, s, level); err != nil {
 		return err
 	}
-	if warning, err = t.commit(ctx, e, level); err == nil {
+	if t.warning, err = t.commit(ctx, e, level); err == nil {
 		err = t.draft.CheckNoLayersLeft()
 	}
 	if err == nil {
@@ -207,14 +172,6 @@ func (t *Transaction) Commit(ctx context.Context, e Engine, s *Session, level co
 	}
 	e.Executor().ConstraintCounts().Count(err)
 	return err
-}
-
-// warningsWith returns the warnings of the early commits and of another commit, whose warning may be "".
-func (t *Transaction) warningsWith(warning string) []string {
-	if warning == "" || slices.Contains(t.warnings, warning) {
-		return t.warnings
-	}
-	return append(t.warnings, warning)
 }
 
 func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Level) (warning string, err error) {
@@ -234,13 +191,12 @@ func (t *Transaction) commit(ctx context.Context, e Engine, level consistency.Le
 		if t.draft != nil { // its steps have run again after a conflict, and have made it large
 			return t.draft.Commit(ctx)
 		}
-		return t.buffer.CommitWarning(), nil
+		return "", nil
 	}
 	catalog := t.draft.Catalog()
 	if warning, err = t.commitDraft(ctx, t.Engine(e), level); err != nil {
 		return warning, err
 	}
-	warning = strings.TrimSpace(t.buffer.CommitWarning() + " " + warning)
 	return strings.TrimSpace(warning + " " + t.Engine(e).Executor().Sequences().CommitRewinds(ctx, catalog)), nil
 }
 
@@ -328,7 +284,7 @@ func writtenBySQL(p *plan.Plan) *schema.Table {
 // DependsOnAlone reports whether Transaction.Alone matters to a statement.
 func DependsOnAlone(p *plan.Plan) bool {
 	body, isSQL := p.Body.(*sql.Statement)
-	return isSQL && body.Locks || IsDefinition(p) || slices.ContainsFunc(WrittenBy(p), (*schema.Table).Transactional)
+	return isSQL && body.Locks || exec.AgainOf(p) != exec.AgainReads || WrittenBy(p) != nil
 }
 
 func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Statement {
@@ -343,7 +299,7 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 			}
 		}
 	}
-	st.Block = s.Transaction != nil && (s.Transaction.Block || s.Transaction.tied)
+	st.Block = s.Transaction != nil && s.Transaction.Block
 	st.LockTimeout, st.LosesUpdates = lockTimeout(s), s.Settings.LosesUpdates()
 	switch body, isSQL := planned.Body.(*sql.Statement); {
 	case !isSQL:
@@ -352,6 +308,7 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 		st.Compound = true
 	case body.Write != nil:
 		st.Intent, st.MayFailLate = body.Write.Intent(), body.Write.MayFailLate
+		st.Blind = !body.Write.Table.Transactional() && body.DeletesByKeysAlone()
 	}
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)
@@ -378,9 +335,9 @@ func (t *Transaction) needsBuffer(planned *plan.Plan, st *transaction.Statement)
 	case st.Repeatable, st.Locks, t.buffer != nil && t.buffer.Pending():
 		return true
 	case st.Block:
-		return st.Writes != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
+		return st.Writes != nil || st.Watches != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
 	}
-	return slices.ContainsFunc(st.Writes, (*schema.Table).Transactional)
+	return st.Writes != nil && !t.standsAlone() || slices.ContainsFunc(st.Writes, (*schema.Table).Transactional)
 }
 
 // run runs the first page of a statement in the transaction.
@@ -397,45 +354,34 @@ func (t *Transaction) run(ctx context.Context, e Engine, s *Session, planned *pl
 	if IsDefinition(planned) {
 		return t.define(ctx, e, s, planned, p)
 	}
-	if t.altered != nil {
-		var err error
-		if e, planned, err = t.lockAltered(ctx, e, planned, readBy(planned)); err != nil {
-			return nil, err
-		}
-	}
-	if t.draft != nil && !t.Block {
-		return t.runBesideDraft(ctx, e, s, planned, p)
-	}
 	return t.runOnRows(ctx, e, s, planned, p)
 }
 
 // runOnRows runs a query or a write.
 func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
 	st := statementOf(s, planned, p)
-	if t.marked && overwrites(planned) {
-		defer t.noteOverwritten(st.Writes)
+	searched, err := t.admitReads(e, s, planned, &st)
+	if err != nil {
+		return nil, err
+	}
+	if searched != nil {
+		defer t.buffer.NoteScan(searched)
 	}
 	switch {
 	case !t.needsBuffer(planned, &st):
 		return e.RunBody(ctx, s, planned, p)
-	case st.Block || st.Serializable && hasTimestamp(planned):
-		if err := checkInBlock(planned); err != nil {
-			return nil, err
-		}
-	case hasTimestamp(planned): // the buffer would replace the timestamp
-		if err := t.flush(ctx, e, p.Level); err != nil {
-			return nil, err
-		}
+	case hasTimestamp(planned) && t.standsAlone() && !st.Serializable: // the buffer would replace the timestamp
 		return t.runOutside(ctx, e, s, planned, p)
-	case st.Writes != nil && (t.buffer == nil && t.Alone || t.buffer != nil && t.buffer.Spilled()):
-		if t.buffer != nil {
-			t.split = t.split || e.Draft() == nil || !e.Draft().Stages(st.Writes[0])
-		}
+	case st.Writes != nil && !st.Block && t.buffer == nil && t.Alone && !hasTimestamp(planned):
 		return s.runAlone(ctx, e, planned, p)
+	case t.draft == nil || !t.buffer.WritesDirectly(&st):
+		if err := checkBuffered(planned); err != nil {
+			return nil, err
+		}
 	}
 	var res *exec.Result
 	t.final = t.final || st.Block || p.Rows != nil
-	err := t.persist(ctx, e, func() (err error) {
+	err = t.persist(ctx, e, func() (err error) {
 		res, err = t.runBuffered(ctx, e, step{session: s, plan: planned, about: st}, p)
 		return err
 	})
@@ -446,27 +392,6 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 		t.steps = append(t.steps, step{new(*s), planned, st, *p, digestOf(res)})
 	}
 	return res, nil
-}
-
-func hasTimestamp(p *plan.Plan) bool {
-	batch, _ := p.Body.(*plan.Batch)
-	return batch != nil && batch.Timestamp != nil ||
-		slices.ContainsFunc(p.Writes(), func(w *plan.Write) bool { return w.Timestamp != nil })
-}
-
-// checkInBlock refuses the clauses of CQL whose promise a buffered write cannot keep.
-func checkInBlock(p *plan.Plan) error {
-	if hasTimestamp(p) {
-		return wire.Errorf(wire.CodeInvalid, "USING TIMESTAMP is not allowed in a transaction, "+
-			"whose writes get the timestamp of COMMIT").WithState(sqlstate.FeatureNotSupported)
-	}
-	for _, w := range p.Writes() {
-		if w.If != nil && !w.Table.Transactional() {
-			return wire.Errorf(wire.CodeInvalid, "IF is not allowed in a transaction, because table %s is not transactional: "+
-				"run the statement outside BEGIN … COMMIT", w.Table.FullName()).WithState(sqlstate.FeatureNotSupported)
-		}
-	}
-	return nil
 }
 
 // mayRestart reports whether a write starts again after a conflict, where PostgreSQL would evaluate the changed row
@@ -490,7 +415,6 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 	if err != nil {
 		return nil, err
 	}
-	outgrown := t.buffer.Outgrown()
 	p.Buffer = view
 	res, err := e.RunBody(ctx, s.session, s.plan, p)
 	for range maxRestarts {
@@ -522,10 +446,6 @@ func (t *Transaction) runBuffered(ctx context.Context, e Engine, s step, p *exec
 		return nil, err
 	}
 	view.(*transaction.Overlay).UnlockSkipped()
-	if s.about.Block && !outgrown && t.buffer.Outgrown() {
-		res.Warnings = append(res.Warnings, "the transaction has outgrown its limits, so its rows were written at once to "+
-			"the tables that it has created: ROLLBACK does not remove them")
-	}
 	if s.about.Block && s.about.Repeatable {
 		if _, err := view.Snapshot(ctx); err != nil {
 			e.Abandon(res.PageState)
@@ -577,7 +497,7 @@ func (s *Session) runAlone(ctx context.Context, e Engine, planned *plan.Plan, p 
 	})
 	if err != nil {
 		if s.Transaction != nil {
-			s.Transaction.overtaken = !t.buffer.Unbuffered() && !t.Spilled() && isOvertaken(e, planned, err)
+			s.Transaction.overtaken = !t.buffer.Unbuffered() && isOvertaken(e, planned, err)
 		}
 		return nil, err
 	}
@@ -624,7 +544,7 @@ func (t *Transaction) persist(ctx context.Context, e Engine, try func() error) e
 			return err
 		}
 		failed := t.buffer
-		t.buffer = failed.Again(e.Executor().Memory(), len(t.steps) == 0)
+		t.buffer = failed.Again(e.Executor().Memory())
 		failed.Close()
 		if err = t.replay(ctx, e, err); err == nil {
 			err = try()

@@ -7,7 +7,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
@@ -102,34 +101,7 @@ func (t *Transaction) storeMissing(ctx context.Context, e Engine, s *Session, pl
 	if err != nil {
 		return err
 	}
-	if err := x.Within(view).Constraints(ctx, p).StoreMissing(table, view.AdmitPast); err != nil {
-		return err
-	}
-	after := t.Hold()
-	after.Release()
-	t.filled = append(t.filled, filledRows{table, after.writes})
-	return nil
-}
-
-// filledRows says that the writes up to a number have stored a table's missing values in the transaction's own rows.
-type filledRows struct {
-	table *schema.Table
-	upTo  int64
-}
-
-// checkFilled fails if the rollback to a savepoint has taken such values from rows that stay, and the table no longer
-// has them either: a change of transactional_mode is not rolled back.
-func (t *Transaction) checkFilled(savepoint int64) error {
-	for _, f := range t.filled {
-		if savepoint >= f.upTo || t.draft == nil || !t.buffer.PendingIn(f.table) {
-			continue
-		}
-		if now, exists := t.draft.Catalog().TableByStorage(f.table.Storage); exists && !now.Missing().Any() {
-			return wire.Errorf(wire.CodeInvalid, "cannot roll back to the savepoint, because table %s is no longer "+
-				"transactional. ROLLBACK the whole transaction", now.FullName()).WithState(sqlstate.NotInPrerequisiteState)
-		}
-	}
-	return nil
+	return x.Within(view).Constraints(ctx, p).StoreMissing(table, view.AdmitPast)
 }
 
 // buildClaims fills a new unique index from the rows that the transaction sees.
@@ -153,7 +125,7 @@ func (t *Transaction) viewOfStep(
 
 // defineAlone runs a schema change of a session without transactions in one of its own.
 func (s *Session) defineAlone(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
-	own, t := *s, &Transaction{}
+	own, t := *s, &Transaction{Last: true}
 	own.Attach(e, t, 0)
 	defer t.Detach()
 	res, err := t.defineInDraft(ctx, e, &own, planned, p, true)
@@ -163,6 +135,8 @@ func (s *Session) defineAlone(ctx context.Context, e Engine, planned *plan.Plan,
 	if err != nil {
 		return nil, err
 	}
-	res.Warnings = append(res.Warnings, t.warnings...)
+	if t.warning != "" {
+		res.Warnings = append(res.Warnings, t.warning)
+	}
 	return res, nil
 }

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"sort"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
@@ -78,14 +77,12 @@ type Buffer struct {
 	ahead       writesAhead
 	shown       shownReads
 	lockLog     lockLog
+	queries     plainQueries
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
 	gate        gate
 	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
 	failedFlush error // likewise
-
-	refused atomic.Bool // see Refused
-	warning string      // see CommitWarning
 
 	mu         sync.Mutex
 	closed     bool
@@ -106,15 +103,13 @@ type Buffer struct {
 	scans      []scan
 	scanned    int                     // rows of scans
 	forgotten  map[row.StorageID]int64 // the number of each table's first write that forgetSaved has discarded
-	spilled    bool
-	outgrown   bool // it has spilled into a table that is not staged, maybe before BEGIN
-	block      bool // BEGIN has run
-	serial     bool // a statement was SERIALIZABLE
-	validates  bool // COMMIT validates even if nothing is written
-	unordered  bool // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
-	keyShared  bool // COMMIT validates the keys of rows under FOR KEY SHARE, even if nothing is written
-	forUpdate  bool // a row was selected FOR UPDATE
-	unbuffered bool // a statement has written past the buffer
+	spilled    map[row.StorageID]int64 // the number of each table's last write that a spill has stored
+	serial     bool                    // a statement was SERIALIZABLE
+	validates  bool                    // COMMIT validates even if nothing is written
+	unordered  bool                    // a writing statement may have missed a row, so COMMIT validates likewise: see order.go
+	keyShared  bool                    // COMMIT validates the keys of rows under FOR KEY SHARE, even if nothing is written
+	forUpdate  bool                    // a row was selected FOR UPDATE
+	unbuffered bool                    // a statement has written past the buffer
 
 	marks []int64         // of the savepoints and cursors that are in use, ascending
 	large []*schema.Table // those that it writes, if it is large
@@ -207,19 +202,16 @@ func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
 		tables: map[row.StorageID]*table{},
 	}
-	b.sharing.b, b.sharing.pool, b.shown.b, b.lockLog.b = b, memory, b, b
+	b.sharing.b, b.sharing.pool, b.shown.b, b.lockLog.b, b.queries.b = b, memory, b, b, b
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
 }
 
-// Again returns an empty transaction for the next attempt. If a single statement has outgrown the limits, its next
-// attempt writes directly.
-func (b *Buffer) Again(memory *budget.Pool, single bool) *Buffer {
+// Again returns an empty transaction for the next attempt.
+func (b *Buffer) Again(memory *budget.Pool) *Buffer {
 	next := New(b.x, memory, b.Host)
 	next.Schema.UseDraft(b.Schema.draft.Load())
-	next.Schema.fresh = b.Schema.fresh
-	next.spilled = single && b.failedSpill != nil
-	next.outgrown, next.retried = next.spilled, true
+	next.retried = true
 	next.sharing.ended = b.sharing.ended || b.sharing.overtaken
 	return next
 }
@@ -271,20 +263,6 @@ func (b *Buffer) PendingIn(t *schema.Table) bool {
 	return b.tables[t.Storage] != nil && b.tables[t.Storage].pending()
 }
 
-// Spilled reports whether the transaction has outgrown its limits, and has written rows that it cannot take back.
-func (b *Buffer) Spilled() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.spilled
-}
-
-// Outgrown is like Spilled, but stays true after BEGIN, and leaves out the rows of staged tables.
-func (b *Buffer) Outgrown() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.outgrown
-}
-
 // Unbuffered reports whether a statement may have written past the buffer, and so must not run again.
 func (b *Buffer) Unbuffered() bool {
 	b.mu.Lock()
@@ -313,6 +291,7 @@ func (b *Buffer) Unmark(mark int64) {
 // RollBackTo discards the writes after a savepoint. What was read since stays, because the client has seen it, but
 // only SERIALIZABLE still has to validate it.
 func (b *Buffer) RollBackTo(mark int64) {
+	b.queries.unpin()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.dropWritesAfter(mark)
@@ -603,8 +582,8 @@ func (b *Buffer) checkSchema() error {
 const (
 	serializationFailure = "40001"
 	unknownOutcome       = "40003"
-	wayOut               = "commit in smaller transactions, or load the rows outside a transaction block, where COPY " +
-		"and INSERT have no such limit"
+	wayOut               = "commit in smaller transactions, or load the rows by a COPY or an INSERT that is sent by " +
+		"itself, with autocommit, which has no such limit"
 )
 
 func conflict(format string, args ...any) error {

@@ -44,7 +44,7 @@ type families struct {
 // watchChildren records the families of a page of locked rows. With a snapshot, any newer child is a conflict anyway.
 func (v *Overlay) watchChildren(t *schema.Table, page []byte) error {
 	b := v.b
-	if v.s.Repeatable || b.Schema.isPrivate(t) {
+	if v.s.Repeatable || b.Schema.IsPrivate(t) {
 		return nil
 	}
 	b.mu.Lock()

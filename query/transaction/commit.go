@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
@@ -187,9 +186,6 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 	return &e
 }
 
-// CommitWarning says that Commit could not validate and write in one step. Otherwise it is "".
-func (b *Buffer) CommitWarning() string { return b.warning }
-
 func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {
 	writes := slices.Clone(o.writes)
 	for i := range writes {
@@ -266,27 +262,21 @@ func (b *Buffer) checkUnlocked(o *outcome) error {
 	return nil
 }
 
-// commitBatch writes tables that are not transactional. If rows were changed from their old values, one partition is
-// written by a lightweight transaction. Several can only be checked before they are written.
+// commitBatch writes plain tables: by a lightweight transaction if the writes depend on reads, and otherwise by a logged
+// batch. CheckAtomic has refused the statements that would make both impossible.
 func (b *Buffer) commitBatch(ctx context.Context, o *outcome, level consistency.Level) error {
 	if len(o.scans) > 0 || slices.ContainsFunc(o.checks, func(k check) bool { return k.Table.Transactional() }) {
-		t := o.writes[0].Table
-		return unsupported("a transaction that uses FOR UPDATE cannot write %s, which is not transactional", t.FullName())
+		return errLockedAndPlain(o.writes[0].Table)
 	}
-	if m := &o.writes[0].Mutation; len(o.writes) == 1 && len(o.checks) == 1 &&
-		o.checks[0].Table.Storage == m.Storage && string(o.checks[0].key) == string(m.Key) {
-		return b.commitPartition(ctx, &o.checks[0], m, level)
+	if len(o.checks) > 0 {
+		k, m := &o.checks[0], &o.writes[0].Mutation
+		if len(o.writes)+len(o.checks) > 2 || k.Table.Storage != m.Storage || string(k.key) != string(m.Key) {
+			return errReadAndWritten(k.Table)
+		}
+		return b.commitPartition(ctx, k, m, level)
 	}
 	if err := b.ahead.awaitClock(ctx, b.x.Cluster()); err != nil {
 		return err
-	}
-	if err := b.validator.validate(ctx, consistency.Quorum, o.checks, nil); err != nil {
-		return err
-	}
-	if shared := slices.IndexFunc(o.checks, func(k check) bool { return !b.Schema.isFresh(k.Table.Storage) }); shared >= 0 {
-		t := o.checks[shared].Table
-		b.warning = fmt.Sprintf("table %s is not transactional, so a transaction of several partitions can overwrite an "+
-			"update that runs during its COMMIT. To prevent that, set the table's transactional_mode", t.FullName())
 	}
 	writes, err := o.stamped(b.x.Cluster().Timestamp())
 	if err != nil {

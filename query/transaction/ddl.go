@@ -157,6 +157,11 @@ func (b *Buffer) Forgot(savepoint int64) *schema.Table {
 			return t
 		}
 	}
+	for id, last := range b.spilled {
+		if t, visible := b.Schema.catalog().TableByStorage(id); visible && last > savepoint {
+			return t
+		}
+	}
 	return nil
 }
 
@@ -184,7 +189,7 @@ func (b *Buffer) Written(matches func(*schema.Table) bool) *schema.Table {
 	return nil
 }
 
-// Spill writes the buffered rows of a transaction block at once, if all are in tables that it has created or truncated.
+// Spill stores the buffered rows at once, if all are in staged tables.
 func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bool, err error) {
 	v, err := b.Overlay(ctx, Statement{Level: level, Block: true})
 	if err != nil || !v.maySpill() {
@@ -192,19 +197,3 @@ func (b *Buffer) Spill(ctx context.Context, level consistency.Level) (spilled bo
 	}
 	return true, v.spill(ctx)
 }
-
-// SpilledInto returns a table of the transaction's schema if its rows are written past the buffer.
-func (b *Buffer) SpilledInto(id row.StorageID) (t *schema.Table, spilled bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t, exists := b.Schema.catalog().TableByStorage(id)
-	return t, exists && b.spilled && b.Schema.isFresh(id)
-}
-
-// noteUnbuffered records a write past the buffer. A rollback still discards it with a staged table. REQUIRES: mu is held.
-func (b *Buffer) noteUnbuffered(tables ...*schema.Table) {
-	b.outgrown = b.outgrown || slices.ContainsFunc(tables, func(t *schema.Table) bool { return !b.Schema.isStaged(t) })
-}
-
-// Refused reports whether the last statement has failed because it does not fit or suit a transaction block.
-func (b *Buffer) Refused() bool { return b.refused.Load() }

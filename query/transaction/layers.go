@@ -168,7 +168,7 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	if err != nil {
 		return err
 	}
-	checks := slices.DeleteFunc(o.checks, func(k check) bool { return !b.Schema.isPrivate(k.Table) })
+	checks := slices.DeleteFunc(o.checks, func(k check) bool { return !b.Schema.IsPrivate(k.Table) })
 	if err := b.validator.validate(v.waits, consistency.Quorum, checks, nil); err != nil {
 		return err
 	}

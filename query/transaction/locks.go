@@ -76,7 +76,7 @@ func (v *Overlay) locksEverywhere(t *schema.Table) bool {
 
 // LocksRows implements exec.Buffered.
 func (v *Overlay) LocksRows(t *schema.Table) bool {
-	return v.b.Locks != nil && t.Transactional() && !v.b.Schema.isPrivate(t)
+	return v.b.Locks != nil && t.Transactional() && !v.b.Schema.IsPrivate(t)
 }
 
 func locksOf(t *schema.Table, rows []constraints.RowKey) (list []locks.Lock) {
@@ -263,7 +263,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 // validatesLocked reports whether COMMIT has to validate the rows that the statement locks in a table. Nobody else can
 // commit to a table that is read-only or private.
 func (v *Overlay) validatesLocked(t *schema.Table) bool {
-	return (!v.s.Alone || v.s.Writes != nil) && !t.ReadOnly && !v.b.Schema.isPrivate(t)
+	return (!v.s.Alone || v.s.Writes != nil) && !t.ReadOnly && !v.b.Schema.IsPrivate(t)
 }
 
 // roundHasRoom reports whether the round of COMMIT can validate a further locked row.

@@ -175,11 +175,8 @@ func (b *Buffer) CheckDeferred(ctx context.Context, x *exec.Executor, params *ex
 	if len(owed) == 0 {
 		return nil
 	}
-	b.mu.Lock()
-	block := b.block
-	b.mu.Unlock()
 	v, err := b.Overlay(ctx, Statement{
-		Writes: b.owingClaims(), Level: params.Level, Block: block, KeepsSize: why == InCommit, checksDeferred: true,
+		Writes: b.owingClaims(), Level: params.Level, KeepsSize: why == InCommit, checksDeferred: true,
 	})
 	if err == nil {
 		_, err = x.Within(v).Constraints(ctx, params).Settle(ctx, owed, func(o *constraints.Obligation) bool { return !all && b.defers(o) })

@@ -108,7 +108,7 @@ func (v *Overlay) mayGoDirect() bool {
 
 // levelOfRows returns the consistency level at which writes read the rows that they depend on.
 func (v *Overlay) levelOfRows(t *schema.Table) consistency.Level {
-	if v.b.Schema.isPrivate(t) || !v.s.Locks && v.b.Large() {
+	if v.b.Schema.IsPrivate(t) || !v.s.Locks && v.b.Large() {
 		return consistency.Quorum
 	}
 	if v.locksEverywhere(t) && spansDatacenters(v.Catalog(), t) { // the lock's last holder may have committed elsewhere
@@ -156,7 +156,7 @@ func (v *Overlay) readDeleted(ctx context.Context, w *coordinator.Write) error {
 		return nil
 	}
 	owned := v.b.sharing.owns(w.Table)
-	if owned && (!v.s.Repeatable || v.b.Schema.isOwn(w.Table)) {
+	if owned && (!v.s.Repeatable || v.b.Schema.isStaged(w.Table)) {
 		return nil
 	}
 	header, err := row.DecodeHeader(m.Header)

@@ -2,6 +2,7 @@ package transaction
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 type Statement struct {
 	Writes       []*schema.Table
 	Reads        []*schema.Table // whose rows it looks at
+	Watches      []row.StorageID // the plain tables that it reads by key, in a transaction block
 	Level        consistency.Level
 	Block        bool // it is between BEGIN and COMMIT
 	Alone        bool // it is the whole transaction
@@ -34,6 +36,7 @@ type Statement struct {
 	Compound     bool // it has writes inside WITH
 	MayFailLate  bool // it can fail after its last write
 	LosesUpdates bool // it has PostgreSQL's READ COMMITTED: see settings.AllowLostUpdates
+	Blind        bool // it reads the rows that it writes only to find their keys
 	KeepsSize    bool // it must not make the transaction large
 	LockTimeout  time.Duration
 	plan.Intent  // of the running write
@@ -76,29 +79,16 @@ func (b *Buffer) Overlay(ctx context.Context, s Statement) (*Overlay, error) {
 		v.finder = &finder{}
 	}
 	v.intend(s.Intent)
-	if s.Block && !b.block { // what the statements before BEGIN have given up does not hold for the block
-		b.block, b.spilled = true, false
-	}
-	b.refused.Store(false)
-	if s.Direct {
+	if s.Direct || b.writesDirectly(&s) {
 		v.direct.Store(true)
 		b.unbuffered = true
 		return v, nil
 	}
-	direct := len(s.Writes) > 0
 	for _, t := range s.Writes {
-		if direct = direct && b.writesDirectly(t, &s); direct {
-			continue
-		}
 		if err := b.admit(t, &s); err != nil {
-			b.refused.Store(true)
 			return nil, err
 		}
 	}
-	if v.direct.Store(direct); direct && b.spilled {
-		b.noteUnbuffered(s.Writes...)
-	}
-	b.unbuffered = b.unbuffered || direct
 	b.serial = b.serial || s.Serializable
 	return v, nil
 }
@@ -122,18 +112,27 @@ func (v *Overlay) intend(intent plan.Intent) {
 	}
 }
 
+// WritesDirectly reports whether a statement's writes need no buffer: they are to plain tables that a rollback discards
+// whole, and no savepoint or cursor has to tell them from earlier ones.
+func (b *Buffer) WritesDirectly(s *Statement) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.writesDirectly(s)
+}
+
 // writesDirectly REQUIRES: mu is held.
-func (b *Buffer) writesDirectly(t *schema.Table, s *Statement) bool {
-	if s.Block {
-		return b.spilled && b.Schema.isFresh(t.Storage)
+func (b *Buffer) writesDirectly(s *Statement) bool {
+	needsBuffer := func(t *schema.Table) bool {
+		return t.Transactional() || !b.Schema.isStaged(t) || b.tables[t.Storage] != nil && b.tables[t.Storage].pending()
 	}
-	return b.spilled || !t.Transactional() && !s.Serializable
+	return len(s.Writes) > 0 && len(b.marks) == 0 && !s.Serializable && !slices.ContainsFunc(s.Writes, needsBuffer)
 }
 
 // admit checks that a table's writes can be committed with the others. REQUIRES: mu is held.
 func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 	if t.IsCounter() {
-		return unsupported("counter table %s cannot be written in a transaction: write it outside BEGIN … COMMIT", t.FullName())
+		return unsupported("counter table %s cannot be written in a transaction: send the statement by itself, with "+
+			"autocommit and without BEGIN", t.FullName())
 	}
 	if s.Serializable { // other writes go on while a table is becoming transactional
 		if err := checkTransactional(t); err != nil {
@@ -169,7 +168,7 @@ func checkTransactional(t *schema.Table) error {
 func (v *Overlay) strict() bool { return v.s.Serializable && (!v.s.ReadOnly || !v.s.Repeatable) }
 
 // Private implements exec.Buffered.
-func (v *Overlay) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) }
+func (v *Overlay) Private(t *schema.Table) bool { return v.tracks(t) || v.finds(t) || v.watches(t) }
 
 // tracks reports whether all reads of a table are validated, or merged with buffered writes.
 func (v *Overlay) tracks(t *schema.Table) bool {
@@ -215,10 +214,8 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	}
 	if !v.s.Repeatable && !v.s.Serializable && v.finder == nil && !v.b.families.hasLockedParents(t) {
 		if page, kept := v.b.keptPage(asked); kept {
-			if v.needOf(asked) == shown {
-				if err := v.b.shown.noteNewest(asked, page, nil); err != nil {
-					return nil, err
-				}
+			if err := v.rememberKept(asked, page); err != nil {
+				return nil, err
 			}
 			return v.withOwn(ctx, asked, page, v.snapshot, forgotten)
 		}
@@ -255,12 +252,25 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	return page, err
 }
 
+// rememberKept is remember for the page of a row that the transaction has in memory.
+func (v *Overlay) rememberKept(r *coordinator.ReadRequest, page []byte) error {
+	switch v.needOf(r) {
+	case shown:
+		return v.b.shown.noteNewest(r, page, nil)
+	case queried:
+		return v.b.queries.note(r, page)
+	}
+	return nil
+}
+
 // needOf says what becomes of a read of the statement itself.
 func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 	switch {
 	case r.IfSettled: // it repeats an earlier one
 	case v.strict():
 		return strict
+	case v.watches(r.Table):
+		return queried
 	case r.Spec.Key != nil && v.GuardsLoads(r.Table) && !v.keysOnly.Load():
 		return shown
 	}
@@ -280,7 +290,7 @@ func (v *Overlay) widen(r *coordinator.ReadRequest) {
 func (v *Overlay) find(ctx context.Context, r *coordinator.ReadRequest, how need) ([]byte, error) {
 	switch {
 	case !v.finds(r.Table) || r.Snapshot != nil || r.IfSettled: // a snapshot has all acknowledged writes
-	case v.b.Schema.isPrivate(r.Table):
+	case v.b.Schema.IsPrivate(r.Table):
 		r.Level = consistency.Quorum
 	default:
 		if page, err := v.findNearby(ctx, r); page != nil || err != nil {
@@ -329,7 +339,9 @@ func (v *Overlay) fetch(ctx context.Context, r *coordinator.ReadRequest, how nee
 func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (err error) {
 	switch {
 	case how == forgotten, how == strict && v.b.comparesWhole(r.Table):
-	case how == strict && v.b.Schema.isOwn(r.Table) && v.b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
+	case how == strict && v.b.Schema.isStaged(r.Table): // nobody else has ever seen the table
+	case how == queried:
+		err = v.b.queries.note(r, page)
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
 	case how == shown:

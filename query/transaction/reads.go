@@ -64,6 +64,8 @@ const (
 	// shown is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly:
 	// see shown.go.
 	shown
+	// queried is a read by key of a plain table. It matters only if the transaction then writes the table: see plain.go.
+	queried
 	// sought is a read by which a write finds its row. It is pinned, so it must be validated, as are those below. The
 	// read of the locked row replaces it.
 	sought

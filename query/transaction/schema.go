@@ -3,7 +3,6 @@ package transaction
 import (
 	"reflect"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator/view"
@@ -18,9 +17,6 @@ import (
 type Schema struct {
 	x     *exec.Executor
 	draft atomic.Pointer[draft.Draft] // nil: the transaction's schema is the cluster's
-
-	mu    sync.Mutex
-	fresh map[row.StorageID]bool
 }
 
 // UseDraft makes the transaction judge tables by a draft's schema, or for nil by the cluster's.
@@ -33,33 +29,14 @@ func (s *Schema) catalog() *schema.Catalog {
 	return s.x.Catalog()
 }
 
-// NoteFresh records a table that the transaction has created or truncated.
-func (s *Schema) NoteFresh(t *schema.Table) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.fresh == nil {
-		s.fresh = map[row.StorageID]bool{}
-	}
-	s.fresh[t.Storage] = true
-}
-
-func (s *Schema) isFresh(id row.StorageID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.fresh[id]
-}
-
-// isStaged reports whether a table exists only in the draft.
+// isStaged reports whether a table exists only in the draft, because the transaction has created or truncated it.
 func (s *Schema) isStaged(t *schema.Table) bool {
 	d := s.draft.Load()
 	return d != nil && d.Stages(t)
 }
 
-// isOwn reports whether the transaction has created or truncated a table.
-func (s *Schema) isOwn(t *schema.Table) bool { return s.isFresh(t.Storage) || s.isStaged(t) }
-
-// isPrivate reports whether no other transaction can write a table.
-func (s *Schema) isPrivate(t *schema.Table) bool {
+// IsPrivate reports whether no other transaction can write a table.
+func (s *Schema) IsPrivate(t *schema.Table) bool {
 	d := s.draft.Load()
 	return d != nil && (d.Stages(t) || d.Holding(t).Holder != "")
 }

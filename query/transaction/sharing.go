@@ -67,7 +67,7 @@ func (s *sharing) outgrown(coming int) bool {
 
 // isDue reports whether the transaction should lock a table that it shares. REQUIRES: mu is held.
 func (s *sharing) isDue() bool {
-	return len(s.shared) > 0 && (s.outgrown(0) || slices.ContainsFunc(s.shared, s.b.Schema.isPrivate))
+	return len(s.shared) > 0 && (s.outgrown(0) || slices.ContainsFunc(s.shared, s.b.Schema.IsPrivate))
 }
 
 // isExposed reports whether the transaction should lock a table because its reads are likely to change despite its row
@@ -101,7 +101,7 @@ func (v *Overlay) enlist(tables []*schema.Table, coming int) error {
 		b.Draft()
 	}
 	mustOwn := func(t *schema.Table) bool {
-		return s.ended || b.serial || b.Locks == nil || t.MayGetPlainWrites() || b.Schema.isPrivate(t)
+		return s.ended || b.serial || b.Locks == nil || t.MayGetPlainWrites() || b.Schema.IsPrivate(t)
 	}
 	b.mu.Lock()
 	outgrown := s.outgrown(coming)
@@ -157,7 +157,7 @@ func (s *sharing) share(tables []*schema.Table) error {
 func (s *sharing) own(ctx context.Context, tables []*schema.Table) error {
 	b := s.b
 	for _, t := range s.logging() {
-		if b.Schema.isPrivate(t.Table) {
+		if b.Schema.IsPrivate(t.Table) {
 			if err := s.validate(ctx, t); err != nil {
 				return err
 			}
@@ -170,7 +170,7 @@ func (s *sharing) own(ctx context.Context, tables []*schema.Table) error {
 		return slices.ContainsFunc(tables, func(locked *schema.Table) bool { return locked.Storage == t.Storage })
 	})
 	for _, t := range b.tables {
-		if !s.shares(t) && b.Schema.isPrivate(t.Table) {
+		if !s.shares(t) && b.Schema.IsPrivate(t.Table) {
 			s.forgetAfter(t, 0)
 		}
 	}
@@ -287,7 +287,7 @@ func (s *sharing) holdingSnapshots() (tables []*schema.Table) {
 		return nil
 	}
 	for _, t := range b.large {
-		if b.x.Cluster().Catalog().LockOf(t.Storage) != "" && b.Schema.isPrivate(t) && !b.Schema.isDropped(t.Storage) {
+		if b.x.Cluster().Catalog().LockOf(t.Storage) != "" && b.Schema.IsPrivate(t) && !b.Schema.isDropped(t.Storage) {
 			tables = append(tables, t)
 		}
 	}

@@ -122,7 +122,7 @@ func (v *Overlay) GuardsLoads(t *schema.Table) bool {
 func (v *Overlay) GuardRows(
 	ctx context.Context, t *schema.Table, rows []constraints.RowKey, level consistency.Level, at *coordinator.SnapshotRead,
 ) error {
-	if v.s.Alone || v.b.isClosed() || v.b.Schema.isPrivate(t) {
+	if v.s.Alone || v.b.isClosed() || v.b.Schema.IsPrivate(t) {
 		return nil
 	}
 	for some := range slices.Chunk(rows, validatedReads) {
@@ -252,7 +252,7 @@ func (s *shownReads) noteNewest(r *coordinator.ReadRequest, page []byte, only []
 // noteWritten comes before a write that was decided from a page of its own rows.
 func (d *decision) noteWritten(r *coordinator.ReadRequest, page []byte) error {
 	switch b := d.b; {
-	case b.Schema.isOwn(r.Table) && b.Schema.isPrivate(r.Table): // nobody else has ever seen the table
+	case b.Schema.isStaged(r.Table): // nobody else has ever seen the table
 		return nil
 	case d.s.Overwrites == nil && d.s.Target != nil && d.s.Target.Storage == r.Table.Storage:
 		return b.shown.noteNewest(r, page, d.s.Touches)

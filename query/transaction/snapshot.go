@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -43,9 +42,6 @@ func (v *Overlay) Seconds() int64 {
 	return v.Cluster.Seconds()
 }
 
-// Serializable implements exec.Buffered.
-func (v *Overlay) Serializable() bool { return v.s.Serializable }
-
 // Snapshot implements exec.Buffered.
 func (v *Overlay) Snapshot(ctx context.Context) (*txn.Snapshot, error) {
 	return v.takeSnapshot(ctx, nil)
@@ -72,9 +68,7 @@ func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadReque
 	}
 	taken, err := v.TakeSnapshot(ctx, txn.SnapshotRequest{All: true})
 	if taken != nil {
-		if s.taken, s.read = taken, (&coordinator.SnapshotRead{Snapshot: &taken.Snapshot}); !v.s.Serializable {
-			s.read.Fallback = coordinator.IfNeverHad
-		}
+		s.taken, s.read = taken, &coordinator.SnapshotRead{Snapshot: &taken.Snapshot}
 	}
 	return taken, err
 }
@@ -86,7 +80,7 @@ func (v *Overlay) atSnapshot(ctx context.Context, r *coordinator.ReadRequest) er
 	}
 	taken, err := v.takeSnapshot(ctx, r)
 	switch {
-	case taken == nil, v.b.Schema.isOwn(r.Table):
+	case taken == nil, v.b.Schema.isStaged(r.Table):
 	case taken.Covers(r.Table):
 		r.Snapshot = v.b.snapshot.read
 	default:
@@ -179,19 +173,17 @@ func (b *Buffer) comparesWhole(t *schema.Table) bool {
 }
 
 // SnapshotWarning says once that a statement has read some tables, but not at the transaction's snapshot. Or it is "".
-func (b *Buffer) SnapshotWarning(tables []*schema.Table) (warning string) {
+func (b *Buffer) SnapshotWarning(tables []*schema.Table) string {
 	s := &b.snapshot
 	s.turn.Lock()
 	defer s.turn.Unlock()
-	plain := slices.IndexFunc(tables, func(t *schema.Table) bool { return !t.Virtual && !coordinator.CanSnapshot(t) })
-	switch {
-	case s.warned:
-	case s.read != nil && s.read.Missed.Load():
-		warning = exec.NoSnapshot
-	case plain >= 0:
-		warning = fmt.Sprintf("%s is not a transactional table, so statements see writes to it that are made while the transaction runs",
-			tables[plain].FullName())
+	plain := slices.IndexFunc(tables, func(t *schema.Table) bool {
+		return !t.Virtual && !coordinator.CanSnapshot(t) && !b.Schema.IsPrivate(t)
+	})
+	if plain < 0 || s.warned {
+		return ""
 	}
-	s.warned = s.warned || warning != ""
-	return warning
+	s.warned = true
+	return fmt.Sprintf("%s is not a transactional table, so statements see writes to it that are made while the transaction runs",
+		tables[plain].FullName())
 }

@@ -1,30 +1,33 @@
 package transaction
 
-import "context"
+import (
+	"context"
 
-// Writes that cannot be kept in layers spill once they outgrow the buffer, such as those of tables that are not
-// transactional.
+	"github.com/nodedb/nodedb/vnodes/row"
+)
 
-// maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
-// written only tables that it has created or truncated, where no row is lost. A large transaction never spills, because
-// only the commit of its draft applies its layers.
+// Writes that cannot be kept in layers, such as those of plain tables, spill once they outgrow the buffer: they are stored
+// before COMMIT. Only staged tables take such rows, because nobody else sees them, and ROLLBACK discards them whole.
+
+// maySpill reports whether the buffered rows and the statement's are all in staged tables. A large transaction never
+// spills, because only the commit of its draft applies its layers.
 func (v *Overlay) maySpill() bool {
 	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.s.Compound || v.b.OwesClaims() || v.b.Large() {
 		return false
 	}
-	if !v.s.Block {
-		return !v.s.checksDeferred // the rows may still violate a constraint
+	if v.s.checksDeferred { // the rows may still violate a constraint
+		return false
 	}
 	b := v.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if t.target && t.writes > 0 && !b.Schema.isFresh(id) && !b.Schema.isDropped(id) {
+		if t.target && t.writes > 0 && !b.Schema.isStaged(t.Table) && !b.Schema.isDropped(id) {
 			return false
 		}
 	}
 	for _, t := range v.s.Writes {
-		if !b.Schema.isFresh(t.Storage) {
+		if !b.Schema.isStaged(t) {
 			return false
 		}
 	}
@@ -46,14 +49,18 @@ func (v *Overlay) spill(ctx context.Context) error {
 	b.shown.end(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, t := range b.tables {
-		if t.writes > 0 {
-			b.noteUnbuffered(t.Table)
-		}
+	if b.spilled == nil {
+		b.spilled = map[row.StorageID]int64{}
 	}
-	b.noteUnbuffered(v.s.Writes...)
+	for _, w := range b.log {
+		b.spilled[w.mutation.Storage] = w.number
+	}
+	b.last++ // the number of the statement's further writes
+	for _, t := range v.s.Writes {
+		b.spilled[t.Storage] = b.last
+	}
 	b.reset()
-	b.spilled, b.unbuffered = true, true
+	b.unbuffered = true
 	v.direct.Store(true)
 	return nil
 }

@@ -64,9 +64,6 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 	} else if isOverflow(err) && v.maySpill() {
 		done, err = false, v.spill(ctx)
 	}
-	if isOverflow(err) {
-		v.b.refused.Store(true)
-	}
 	if done || err != nil {
 		return err
 	}
@@ -76,7 +73,7 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 // Write implements exec.Cluster. It returns after done.
 func (v *Overlay) Write(ctx context.Context, r *coordinator.WriteRequest, done func(error)) {
 	direct := func() error { return coordinator.WriteAndWait(ctx, v.Cluster.Write, r) }
-	done(v.write(ctx, false, func() error { return v.b.add(r.Writes, v.mayGrow()) }, direct))
+	done(v.write(ctx, false, func() error { return v.add(r.Writes) }, direct))
 }
 
 // decision is the reads from which one request decides its writes.
@@ -157,7 +154,7 @@ func (d *decision) currentOfAll(reads []txn.Read, places []int, pages [][]byte) 
 
 func (d *decision) levelOf(read *txn.Read) consistency.Level {
 	level := d.levelOfRows(read.Table)
-	if read.Use == txn.UnlockedSerial && !d.b.Schema.isPrivate(read.Table) {
+	if read.Use == txn.UnlockedSerial && !d.b.Schema.IsPrivate(read.Table) {
 		return consistency.Serial
 	}
 	return level
@@ -165,7 +162,7 @@ func (d *decision) levelOf(read *txn.Read) consistency.Level {
 
 // isAbsent is the buffer's, for the tables that a large transaction has to itself.
 func (d *decision) isAbsent(r *txn.Read) (bool, error) {
-	if r.Use >= txn.Unlocked && !d.b.Schema.isPrivate(r.Table) {
+	if r.Use >= txn.Unlocked && !d.b.Schema.IsPrivate(r.Table) {
 		return false, nil
 	}
 	return d.b.isAbsent(d.ctx, r)
@@ -175,7 +172,7 @@ var emptyPage = new(storeapi.ReadSpec).PageOf(nil, nil)
 
 // Peek implements exec.Buffered.
 func (v *Overlay) Peek(ctx context.Context, read txn.Read) ([]byte, error) {
-	if v.b.Schema.isPrivate(read.Table) {
+	if v.b.Schema.IsPrivate(read.Table) {
 		return emptyPage, nil
 	}
 	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: read.Table, Spec: read.Spec}
@@ -190,7 +187,7 @@ func (d *decision) current(read *txn.Read, fetched []byte) ([]byte, error) {
 	t, spec, how := read.Table, read.Spec, changed
 	owned := d.b.sharing.owns(t)
 	switch {
-	case read.Use >= txn.Unlocked, owned:
+	case read.Use >= txn.Unlocked, owned, !t.Transactional() && (d.s.Blind || d.b.Schema.IsPrivate(t)):
 		how = forgotten
 	case read.Use == txn.ForShare:
 		how = shared
@@ -257,7 +254,7 @@ func (v *Overlay) decide(ctx context.Context, reads []txn.Read, evaluate func(*t
 		}
 	}
 	if err == nil {
-		err = v.b.add(writes, v.mayGrow())
+		err = v.add(writes)
 	}
 	if err != nil {
 		return err

@@ -62,8 +62,6 @@ type Buffered interface {
 	AddNew(ctx context.Context, writes []coordinator.Write) (doubtful []coordinator.Write, err error)
 	// Repeatable reports whether the transaction has one snapshot for all its statements. Reads then see it.
 	Repeatable() bool
-	// Serializable reports whether its isolation level is SERIALIZABLE.
-	Serializable() bool
 	// Snapshot returns that snapshot, or nil. The caller retains it if it may outlive the transaction.
 	Snapshot(ctx context.Context) (*txn.Snapshot, error)
 	// CheckColumn fails if that snapshot is too old for a column.

@@ -59,9 +59,7 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		return false, ClientError(err)
 	}
 	defer leave()
-	w.admit(1)
-	stamp, err := w.changeOnce(change)
-	w.changes.Release(1)
+	stamp, err := w.changeInWindow(change)
 	// Rows of one partition share rounds, and large rows may be too much for one. Neither error follows a write.
 	if err != nil && (errors.Is(err, errRowsTooLarge) || errors.As(err, new(*coordinator.Overloaded))) {
 		w.admit(allChanges)
@@ -88,6 +86,21 @@ func (w *RowWriter) Change(change RowChange) (applied bool, err error) {
 		}
 	}
 	return stamp != 0, nil
+}
+
+// changeInWindow is changeOnce beside the statement's other changes. A buffered change has no round, and may wait for a lock.
+func (w *RowWriter) changeInWindow(change RowChange) (stamp int64, err error) {
+	weight, buffered := int64(1), w.x.buffers()
+	if !buffered {
+		weight = w.window.weight()
+	}
+	w.admit(weight)
+	defer w.changes.Release(weight)
+	begun := time.Now()
+	if stamp, err = w.changeOnce(change); stamp != 0 && !buffered {
+		w.window.note(time.Since(begun))
+	}
+	return stamp, err
 }
 
 // takeTurn waits for the statement's other changes of a partition, if the table has constraints. Such changes are

@@ -78,9 +78,10 @@ type RowWriter struct {
 	failure atomic.Pointer[error] // the first of any request
 
 	changes          *semaphore.Weighted // see Change
-	partitions       turnqueue.Queues    // see takeTurn
-	changed          atomic.Bool         // Change has written something, or may have
-	locked           atomic.Bool         // a write was refused because another transaction has locked its table
+	window           changeWindow
+	partitions       turnqueue.Queues // see takeTurn
+	changed          atomic.Bool      // Change has written something, or may have
+	locked           atomic.Bool      // a write was refused because another transaction has locked its table
 	written, unknown atomic.Int64
 }
 
@@ -359,7 +360,7 @@ func (w *RowWriter) Report(err *wire.Error) *wire.Error {
 	if written+unknown == 0 && w.locked.Load() && e.State == sqlstate.NotInPrerequisiteState {
 		return e.WithState("40001")
 	}
-	if written+unknown == 0 || w.x.buffers() {
+	if written+unknown == 0 || w.x.buffers() || w.x.draft != nil { // A rollback discards the rows that a draft has staged.
 		return err
 	}
 	e.RowsWritten = true

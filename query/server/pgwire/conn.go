@@ -263,8 +263,7 @@ func (c *conn) serve() error {
 		if !synced && c.server.ctx.Err() != nil {
 			return errShutdown
 		}
-		// Fail has to name the rows that an outgrown transaction leaves.
-		if err := c.handle(m); errors.Is(err, errShutdown) && !c.state.Session().Transaction.Outgrown() {
+		if err := c.handle(m); errors.Is(err, errShutdown) {
 			return err
 		} else if err != nil {
 			c.complain("ERROR", c.state.Fail(err))

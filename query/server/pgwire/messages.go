@@ -153,6 +153,8 @@ func (c *conn) script(ctx context.Context, text string) error {
 	c.state.Script = true
 	defer func() { c.state.Script = false }()
 	for ; piece.Text != ""; piece, next = syntax.NextPiece(text, next) {
+		following, _ := syntax.NextPiece(text, next)
+		c.state.Last = following.Text == ""
 		if err := c.simple(ctx, sourceOf(text, piece)); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (s *Session) RunRequest(
 	}
 	c := s.c
 	ctx = budget.With(ctx, c.account)
-	c.state.Script, c.state.Last = len(statements) > 1, true
+	c.state.Script = len(statements) > 1
 	wrapped := c.state.Script && !slices.ContainsFunc(statements, controlsTransaction)
 	if err = c.state.UseLevel(params.Level); err == nil && wrapped {
 		_, err = c.state.Command(ctx, &syntax.Command{Verb: "BEGIN"})
@@ -54,6 +54,7 @@ func (s *Session) RunRequest(
 		return nil, asWireError(err, "")
 	}
 	for i, st := range statements {
+		c.state.Last = i == len(statements)-1
 		if err := s.runStatement(ctx, st, params, emit); err != nil {
 			failure := asWireError(c.state.Fail(err), st.Message)
 			if c.state.Script {

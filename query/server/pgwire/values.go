@@ -128,8 +128,8 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 		return decodeIn(b, oid, format, to, in)
 	}
 	if value, ok, err := decodeNested(b, oid, format, to, element); ok {
-		if err == nil && in.Client != nil && format == pgproto3.BinaryFormat && hasOtherLowerBound(b) {
-			in.Client.Caution("the lower bound of an array was dropped; all arrays start at 1")
+		if err == nil && format == pgproto3.BinaryFormat && hasOtherLowerBound(b) {
+			return nil, errorf(sqlstate.FeatureNotSupported, "an array's lower bound cannot be stored: send an array that starts at 1")
 		}
 		return value, err
 	}

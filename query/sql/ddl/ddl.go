@@ -180,6 +180,9 @@ func (st *Statement) Run(ctx context.Context, engine Engine, params *exec.Params
 	if err == nil {
 		err = cmp.Or(names.keep(), s.keepComments(names.before.Catalog))
 	}
+	if err == nil && s.hasSeveralParts() {
+		err = s.requireDraft()
+	}
 	if err == nil {
 		err = s.run()
 	}

@@ -51,3 +51,17 @@ func (st *Statement) Discards() bool {
 		return a.Sequence.Restart
 	})
 }
+
+// hasSeveralParts reports whether a script that is built drops or truncates several things, or has several actions, of
+// which a crash could leave some undone. Actions that read rows are left out, because a draft would stop the writers of a
+// plain table for all that time.
+func (s *script) hasSeveralParts() bool {
+	if len(s.steps) < 2 {
+		return false
+	}
+	switch s.Kind {
+	case "DROP SCHEMA", "DROP TABLE", "DROP VIEW", "DROP SEQUENCE", "DROP TYPE", "DROP INDEX", "TRUNCATE TABLE":
+		return len(s.Names) > 1
+	}
+	return len(s.Actions) > 1 && !s.ReadsRows()
+}

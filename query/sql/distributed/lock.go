@@ -122,7 +122,7 @@ func (r *locking) walk(rows []candidate, wanted int) (open bool) {
 	return true
 }
 
-// mayLock warns if the role must not hold up the table's writers.
+// mayLock reports whether the statement has a transaction to lock for. It fails if the role must not hold up the table's writers.
 func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 	t := l.Scan.Table
 	if !q.rights.MayModify(t) && q.exec.Catalog().HasPrivileges(t.Keyspace) {
@@ -134,11 +134,11 @@ func (q *query) mayLock(x *eval.Run, l *sql.Lock, need eval.Set) bool {
 	isValue := func(c sql.Selector) bool { return !eval.ColumnsOf(l.Key...).Has(c.Index) }
 	keysOnly := len(q.Scans) == 1 && l.Input == l.Scan && !slices.ContainsFunc(l.Scan.Reads(need), isValue)
 	eval.Must(q.buffer.Lock(x.Ctx, &exec.LockRequest{Table: t, KeysOnly: keysOnly}))
-	masked := slices.ContainsFunc(t.Columns, func(c *schema.Column) bool { return c.Kind < schema.Static && c.Mask != nil })
-	if masked || !q.rights.MayModify(t) {
-		q.warnings.add([]string{fmt.Sprintf("the selected rows of %s are not locked, because the role may not MODIFY the table, "+
-			"or its primary key is masked", t.FullName())})
-		return false
+	if !q.rights.MayModify(t) {
+		eval.FailAs("42501", "locking the rows of table %s requires the MODIFY permission: leave out FOR UPDATE or FOR SHARE", t.FullName())
+	}
+	if slices.ContainsFunc(t.Key(), func(c *schema.Column) bool { return c.Mask != nil }) {
+		eval.FailAs("0A000", "the rows of table %s cannot be locked, because its primary key is masked: use LOCK TABLE", t.FullName())
 	}
 	return true
 }

@@ -292,11 +292,8 @@ func (r *Runner) isBehind(level consistency.Level) bool {
 }
 
 func (q *query) fallback() coordinator.Fallback {
-	switch {
-	case q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable && q.buffer.Serializable():
+	if q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable {
 		return coordinator.NoFallback
-	case q.whole.repeatable:
-		return coordinator.IfNeverHad
 	}
 	return coordinator.IfUnavailable
 }

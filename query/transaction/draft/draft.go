@@ -30,6 +30,10 @@ const MaxChanges = 4096
 //  1. The transaction's catalog is the cluster's newest one with the pending changes applied.
 //  2. Each table, index and column of that catalog is stored under the same id in the cluster's, maybe by another name.
 type Draft struct {
+	// Alone says that the running statement is the only one of its transaction that changes anything. Only such a
+	// statement may make a change that a rollback cannot undo.
+	Alone bool
+
 	keeper *Keeper
 	id     string
 	await  Await
@@ -46,9 +50,6 @@ type Draft struct {
 	layers         []schema.Layer    // see CommitLayers
 	prepared       *preparedFiles    // see PrepareLayers
 	reserved       bool              // the cluster may know of a reservation
-
-	holdsValues bool // see HoldsValues
-	kept        bool // Keep has changed what a rollback does
 
 	mu      sync.Mutex
 	pending pending
@@ -201,6 +202,9 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	}
 	s.ch.IfExists = false // it has been decided
 	s.table, _ = s.before.Table(ch.Keyspace, ch.Name)
+	if err := s.checkMode(); err != nil {
+		return target, "", err
+	}
 	switch ch.Op {
 	case schema.CreateTable:
 		err = s.createTable()
@@ -216,8 +220,6 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 		err = s.alterKeyspace()
 	case schema.CreateKeyspace:
 		err = s.createKeyspace()
-	case schema.CreateType:
-		err = s.createType()
 	default:
 		err = s.postpone()
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/constraints"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -172,6 +173,12 @@ func (s *statement) storedNames(t *schema.Table) columnNames {
 // alterStored alters the stored table. New columns get temporary names.
 func (s *statement) alterStored(t *schema.Table) error {
 	ch, names := s.ch, s.storedNames(t)
+	if len(ch.Options) > 0 {
+		options := strings.Join(slices.Sorted(maps.Keys(ch.Options)), " and ")
+		if err := s.checkFinal("the option " + options + " of table " + s.table.FullName()); err != nil {
+			return err
+		}
+	}
 	ch.Columns = slices.DeleteFunc(slices.Clone(ch.Columns), func(c schema.ColumnDef) bool { return names[c.Name] != "" })
 	ch.IfColumn = false
 	alter, p := names.translate(ch, t), s.pending
@@ -272,7 +279,29 @@ func (s *statement) createView() error {
 	return s.stage(&create, s.pending.with(s.renameIndex(s.table.Name, create.Name, s.ch.Name)), s.table)
 }
 
+// checkFinal refuses a change that takes effect at once and has no undo, if a rollback could follow. A staged table goes
+// with the rollback anyway, unless that is to a savepoint.
+func (s *statement) checkFinal(what string) error {
+	if s.Alone || s.table != nil && s.Stages(s.table) && len(s.savepoints) == 0 {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "%s cannot be changed inside a transaction, because ROLLBACK could not undo that: "+
+		"send the statement by itself, with autocommit and without BEGIN", what).WithState(sqlstate.ActiveTransaction)
+}
+
+// checkMode is checkFinal for a change by which a table becomes or ceases to be transactional. All writers must know that.
+func (s *statement) checkMode() error {
+	now, stays := s.after.Table(s.ch.Keyspace, s.ch.Name)
+	if s.table == nil || !stays || now.Transactional() == s.table.Transactional() {
+		return nil
+	}
+	return s.checkFinal("the transactional_mode of table " + s.table.FullName())
+}
+
 func (s *statement) alterKeyspace() error {
+	if err := s.checkFinal("the options of " + s.ch.Keyspace); err != nil {
+		return err
+	}
 	shared := s.keeper.cluster.Catalog()
 	recreated := slices.ContainsFunc(s.pending.then, func(ch *schema.Change) bool {
 		return ch.Op == schema.CreateKeyspace && ch.Keyspace == s.ch.Keyspace
@@ -312,18 +341,6 @@ func (s *statement) createKeyspace() error {
 		return conflict(fmt.Errorf("another transaction is creating %s", k.Name))
 	}
 	return s.set(s.pending.with(publish))
-}
-
-// createType creates a user type at once if its name is free, because stored tables may need it.
-func (s *statement) createType() error {
-	private, ok := s.preview(s.keeper.cluster.Catalog(), &s.ch, s.pending)
-	if !ok || s.ch.More.SQL != nil { // tables need no enum
-		return s.postpone()
-	}
-	if k := private.Keyspaces[s.ch.Keyspace]; k == nil || k.Types[s.ch.Name] == nil {
-		return s.postpone()
-	}
-	return s.send(&s.ch)
 }
 
 // addUndo has the cluster remember a change that removes what is about to be added.
