@@ -403,8 +403,11 @@ func TestReaderCannotLockRows(t *testing.T) {
 	for grant, conflicts := range map[string]bool{"SELECT": false, "SELECT, MODIFY": true} {
 		r.run(r.recreate(grant + " ON ALL KEYSPACES")...)
 		ann := r.sqlAs("ann", "ann")
-		r.must(ann.Exec(t.Context(), "BEGIN; SELECT * FROM app.n WHERE id = 1 FOR UPDATE").Close())
-		err := admin.Exec(t.Context(), "SELECT * FROM app.n WHERE id = 1 FOR UPDATE NOWAIT").Close()
+		err := ann.Exec(t.Context(), "BEGIN; SELECT * FROM app.n WHERE id = 1 FOR UPDATE").Close()
+		if strings.Contains(fmt.Sprint(err), "42501") == conflicts {
+			t.Errorf("FOR UPDATE with %s gave %v", grant, err)
+		}
+		err = admin.Exec(t.Context(), "SELECT * FROM app.n WHERE id = 1 FOR UPDATE NOWAIT").Close()
 		if strings.Contains(fmt.Sprint(err), "55P03") != conflicts {
 			t.Errorf("after FOR UPDATE with %s, another lock gave %v", grant, err)
 		}

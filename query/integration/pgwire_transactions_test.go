@@ -256,7 +256,10 @@ func TestCopyInTransactions(t *testing.T) {
 }
 
 func TestATransactionOnPlainTablesIsOneOrIsRefused(t *testing.T) {
-	open(t)
+	c := config.Default()
+	eval.Check(c.Set("batch_size_fail_threshold", "100KiB"))
+	startPostgreSQL(t, c)
+	says(t, eval.Must(connectPostgreSQL(t, "")), "CREATE KEYSPACE ks", "CREATE KEYSPACE")
 	replay(t, "testdata/pgwire/plain.txt", "port=15432 dbname=ks host="+address)
 }
 
@@ -288,8 +291,11 @@ func TestOwnWrites(t *testing.T) {
 		exchange(outside, "SET client_min_messages = error")
 		both("CREATE TABLE ks.@ (p int, c int, s int STATIC, n int, m int, l list<int>, PRIMARY KEY (p, c)) " +
 			"WITH transactional_mode = '" + mode + "'; CREATE INDEX ON ks.@ (n); SET search_path = ks")
-		for range 6 {
+		for round := range 6 {
 			exchange(inside, "BEGIN ISOLATION LEVEL "+[]string{"READ COMMITTED", "READ COMMITTED", "SERIALIZABLE"}[seed])
+			if mode == "off" { // A transaction can read and write all of a plain table once it has locked that table.
+				exchange(inside, fmt.Sprintf("ALTER TABLE x WITH comment = '%d'", round))
+			}
 			for range 15 {
 				both(ownWrites[random.IntN(len(ownWrites))])
 				exchange(inside, "SAVEPOINT s; DELETE FROM x WHERE p = 1; INSERT INTO x (p, c, n) VALUES (2, 2, 2); ROLLBACK TO s")

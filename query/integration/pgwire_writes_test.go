@@ -63,14 +63,17 @@ func TestCQLWritesKeepTheirMeaning(t *testing.T) {
 		"UPDATE u SET z = 5 WHERE k = 2", "UPDATE 1",
 		"UPDATE u SET z = length('abc') WHERE k = 1 + 2", "UPDATE 1",
 		"UPDATE u USING TTL 100 SET z = 6 WHERE k = 4", "UPDATE 1",
-		"UPDATE u SET l = l + [1] WHERE k = 4; UPDATE u SET a = 1 WHERE k = 4 IF z = 7", "UPDATE 0",
+		"UPDATE u SET l = l + [1] WHERE k = 4", "UPDATE 1",
+		"UPDATE u SET a = 1 WHERE k = 4 IF z = 7", "UPDATE 0",
 		"INSERT INTO u (k, id) VALUES (5, now()), (6, now()); SELECT count(DISTINCT id) FROM u", "2",
 		"INSERT INTO u (k, id, z) VALUES (7, now(), 2000000000 + 2000000000)", "!22003",
 		"INSERT INTO u SELECT 8 AS a, 9 AS k; SELECT k, z, a FROM u ORDER BY k", "1 1 2, 2 5 NULL, 3 3 NULL, 4 6 NULL, 5 NULL NULL, 6 NULL NULL, 9 NULL 8",
 		"INSERT INTO u SELECT * FROM u", "INSERT 0 7",
 		"INSERT INTO u SELECT 1 AS k, 2 AS other", "!Undefined column name other",
 		"INSERT INTO u (k, z) VALUES (1, 9), (1, 8), (1, 7); SELECT z FROM u WHERE k = 1", "7",
-		"UPDATE n SET n = n + 2 WHERE k = 1; UPDATE n SET n = n - length('a') WHERE k = 1; SELECT n FROM n", "1",
+		"UPDATE n SET n = n + 2 WHERE k = 1", "UPDATE 1",
+		"UPDATE n SET n = n - length('a') WHERE k = 1", "UPDATE 1",
+		"SELECT n FROM n", "1",
 		"UPDATE n SET n = n + 1", "!counter table",
 		"EXPLAIN DELETE FROM u; SELECT count(*) FROM u", "7",
 		"SET language = auto", "",
@@ -97,7 +100,8 @@ func TestUpdateKeepsRowsAndExpiry(t *testing.T) {
 		"UPDATE u SET b = 5 WHERE k = 2; UPDATE u SET a = a + 1, b = b + 1; SELECT ttl(a) > 900, ttl(b) FROM u", "t NULL",
 		// A plain write wins over a transaction before it, even if that had to go ahead of the clock.
 		"UPDATE u SET a = a + 1; UPDATE u SET a = 0 WHERE k = 2; SELECT a FROM u", "0",
-		"CREATE INDEX ON u (a); UPDATE u SET a = a + 40; SELECT k FROM u WHERE a = 40", "2",
+		"CREATE INDEX ON u (a)", "",
+		"UPDATE u SET a = a + 40; SELECT k FROM u WHERE a = 40", "2",
 	)
 }
 

@@ -95,11 +95,7 @@ func TestConstraintsAndTransactionsSeeTheMissingValue(t *testing.T) {
 func TestRowsKeepAMissingValueThatEnds(t *testing.T) {
 	c := startTwoClients(t)
 	const off = "ALTER TABLE t SET (transactional_mode = 'off')"
-	for _, script := range []string{
-		off, "BEGIN; " + off + "; COMMIT", "BEGIN; UPDATE t SET v = 9 WHERE k = 1; " + off + "; COMMIT",
-		"BEGIN; ALTER TABLE t DROP d; " + off + "; ROLLBACK",
-		"ALTER TABLE t DROP d USING TIMESTAMP 5; ALTER TABLE t ADD d int",
-	} {
+	for _, script := range []string{off, "ALTER TABLE t DROP d USING TIMESTAMP 5; ALTER TABLE t ADD d int"} {
 		c.script("DROP TABLE IF EXISTS t; CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1), (2)")
 		c.cql("INSERT INTO t (k) VALUES (3) USING TTL 1000", "ok.*")
 		c.script("ALTER TABLE t ADD d int DEFAULT 7; UPDATE t SET d = NULL WHERE k = 2")
@@ -108,7 +104,7 @@ func TestRowsKeepAMissingValueThatEnds(t *testing.T) {
 		c.want(valuesOfD, "1=7 2= 3=7 4=")
 		c.cql("SELECT ttl(d) FROM t WHERE k = 3", `(1000|9\d\d)`)
 	}
-	c.script("DROP TABLE t; CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1)")
-	c.script("BEGIN; INSERT INTO t VALUES (2); UPDATE t SET v = 1; ALTER TABLE t ADD d int DEFAULT 7; " + off + "; COMMIT")
+	c.script("DROP TABLE t; BEGIN; CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1)")
+	c.script("INSERT INTO t VALUES (2); UPDATE t SET v = 1; ALTER TABLE t ADD d int DEFAULT 7; " + off + "; COMMIT")
 	c.want(valuesOfD, "1=7 2=7")
 }

@@ -149,6 +149,9 @@ func (b *Buffer) admit(t *schema.Table, s *Statement) error {
 		return unsupported("one transaction cannot write both %s and %s, because only one of them is transactional: "+
 			"use two transactions, or set transactional_mode on both", other.FullName(), t.FullName())
 	}
+	if b.large != nil && !t.Transactional() && lacksLayers(t) {
+		return unsupported("the transaction is too large to write table %s as well: use two transactions", t.FullName())
+	}
 	known := b.tableOf(t)
 	if !known.pending() {
 		known.Table, known.referredBy = t, b.x.Catalog().LinksTo(t)

@@ -14,8 +14,9 @@ import (
 // partition. So a transaction whose writes depend on what it has read there must stay in one partition. This file
 // refuses the first write that would not.
 
-// maxQueriedBytes bounds the pages that a transaction keeps of one plain table. More count as a scan.
-const maxQueriedBytes = 1 << 20
+// maxQueriedBytes bounds the pages that a transaction keeps of one plain table. More count as a scan, and so do
+// those that memory has no room for.
+const maxQueriedBytes = MaxBytes
 
 // queriedTable is what the client has read of a plain table.
 type queriedTable struct {
@@ -81,7 +82,8 @@ func (q *plainQueries) note(r *coordinator.ReadRequest, page []byte) error {
 	if !had {
 		more += entryBytes + 2*len(name)
 	}
-	if known.bytes += more; known.bytes > maxQueriedBytes {
+	known.bytes += more
+	if known.bytes > maxQueriedBytes || q.b.Charge(more) != nil {
 		known.giveUp()
 		return nil
 	}
@@ -89,7 +91,7 @@ func (q *plainQueries) note(r *coordinator.ReadRequest, page []byte) error {
 		known.key, known.pages = slices.Clone(r.Spec.Key), map[string]queriedPage{}
 	}
 	known.pages[name], known.pinned = queriedPage{r.Clone(), slices.Clone(page)}, false
-	return q.b.Charge(more)
+	return nil
 }
 
 // pin comes before a write to a table. It has COMMIT validate what the client has read of that table.
@@ -139,6 +141,18 @@ func (v *Overlay) add(writes []coordinator.Write) error {
 	return v.b.CheckAtomic()
 }
 
+// mayLockPlain reports whether a transaction that outgrows a logged batch can become large, which locks its plain tables.
+// A block cannot: its client could keep CQL's writers out for as long as it likes.
+func (v *Overlay) mayLockPlain() bool {
+	if v.s.Block || len(v.s.Writes) == 0 || v.s.Writes[0].Transactional() {
+		return false
+	}
+	return !slices.ContainsFunc(v.s.Writes, lacksLayers) && v.b.Written(lacksLayers) == nil
+}
+
+// lacksLayers reports whether a plain table has a kind of rows that layers cannot keep.
+func lacksLayers(t *schema.Table) bool { return t.IsCounter() || t.Series != nil || t.IsLog() }
+
 // CheckAtomic fails if the transaction writes plain tables, and COMMIT could not validate its reads in the same step.
 // The caller must then roll the running statement back.
 func (b *Buffer) CheckAtomic() error {
@@ -176,7 +190,7 @@ func errLockedAndPlain(t *schema.Table) error {
 
 // makeTransactional is the advice that ends the refusals of a plain table.
 func makeTransactional(t *schema.Table) string {
-	if t.IsCounter() || t.Series != nil || t.IsLog() {
+	if lacksLayers(t) {
 		return "keep these rows in a transactional table"
 	}
 	return "first run ALTER TABLE " + t.QuotedName() + " WITH transactional_mode = 'full'"

@@ -6,7 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// Writes that cannot be kept in layers, such as those of plain tables, spill once they outgrow the buffer: they are stored
+// Writes that cannot be kept in layers, such as those of plain tables in a transaction block, spill once they outgrow the buffer: they are stored
 // before COMMIT. Only staged tables take such rows, because nobody else sees them, and ROLLBACK discards them whole.
 
 // maySpill reports whether the buffered rows and the statement's are all in staged tables. A large transaction never
@@ -43,10 +43,22 @@ func (v *Overlay) spill(ctx context.Context) error {
 		return b.failedSpill
 	}
 	v.forgetSaved()
-	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
+	v.noteSpilled() // first, because a commit that fails may have stored rows too
+	if err := b.Commit(ctx, v.s.Level); err != nil {
+		b.failedSpill = rolledBack(err)
 		return b.failedSpill
 	}
 	b.shown.end(false)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reset()
+	v.direct.Store(true)
+	return nil
+}
+
+// noteSpilled records that no rollback to a savepoint can remove the buffered writes, or the statement's further ones.
+func (v *Overlay) noteSpilled() {
+	b := v.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.spilled == nil {
@@ -55,12 +67,9 @@ func (v *Overlay) spill(ctx context.Context) error {
 	for _, w := range b.log {
 		b.spilled[w.mutation.Storage] = w.number
 	}
-	b.last++ // the number of the statement's further writes
+	b.last++
 	for _, t := range v.s.Writes {
 		b.spilled[t.Storage] = b.last
 	}
-	b.reset()
 	b.unbuffered = true
-	v.direct.Store(true)
-	return nil
 }

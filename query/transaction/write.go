@@ -57,7 +57,7 @@ func (v *Overlay) write(ctx context.Context, exclusive bool, buffered, direct fu
 		}
 	}
 	done, err := try()
-	if isOverflow(err) && v.mayGrow() {
+	if isOverflow(err) && (v.mayGrow() || v.mayLockPlain()) {
 		if err = v.grow(ctx); err == nil {
 			done, err = try()
 		}

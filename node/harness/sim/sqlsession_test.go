@@ -192,7 +192,11 @@ func TestQueryWithoutASnapshotWarns(t *testing.T) {
 			time.Sleep(wait)
 			for _, level := range []string{"read committed", settings.RepeatableRead} {
 				alone, joined := s.begin(2, level), s.begin(0, level)
-				alone.want(sum, "7, too few replicas answered for a snapshot")
+				if level != settings.RepeatableRead {
+					alone.want(sum, "7, too few replicas answered for a snapshot")
+				} else if got, err := alone.run(sum); err == nil {
+					t.Errorf("REPEATABLE READ reads %q without a snapshot", got)
+				}
 				if got, err := joined.run(sum); got != "7" {
 					t.Errorf("the majority reads %q, %v", got, err)
 				}

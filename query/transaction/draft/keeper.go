@@ -25,8 +25,8 @@ const (
 	recoverTimeout = 5 * time.Second
 	// ownerPatience is how long a node may be down before others roll its open drafts back, which frees their locks.
 	ownerPatience = 2 * time.Second
-	// batchPatience is how long a logged batch that commits a draft is given to be replayed. The draft then ends as
-	// after Draft.Keep, so that a later replay loses nothing.
+	// batchPatience is how long a logged batch that commits a draft is given to be replayed. The draft then ends, but
+	// leaves its staged tables and columns, so that a later replay loses nothing.
 	batchPatience = 20 * time.Second
 )
 
