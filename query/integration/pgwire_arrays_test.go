@@ -23,6 +23,11 @@ func raw(t *testing.T, c *pgx.Conn, text string, oid uint32, format int16, param
 	return fmt.Sprintf("%d %s", res.FieldDescriptions[0].DataTypeOID, res.Rows[0][0])
 }
 
+func TestAnArrayThatDoesNotStartAtOneIsRefused(t *testing.T) {
+	array := pgtype.Array[int32]{Elements: []int32{7}, Dims: []pgtype.ArrayDimension{{Length: 1, LowerBound: 0}}, Valid: true}
+	says(t, open(t), "SELECT ($1::int[])[0]", "0A000", array)
+}
+
 func TestArraysAndJSONComeBack(t *testing.T) {
 	c := open(t)
 	for of, value := range map[string]any{

@@ -105,6 +105,5 @@ func TestRowsKeepAMissingValueThatEnds(t *testing.T) {
 		c.cql("SELECT ttl(d) FROM t WHERE k = 3", `(1000|9\d\d)`)
 	}
 	c.script("DROP TABLE t; BEGIN; CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1)")
-	c.script("INSERT INTO t VALUES (2); UPDATE t SET v = 1; ALTER TABLE t ADD d int DEFAULT 7; " + off + "; COMMIT")
-	c.want(valuesOfD, "1=7 2=7")
+	c.want(off, "25001")
 }

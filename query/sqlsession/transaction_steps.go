@@ -3,10 +3,12 @@ package sqlsession
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/transaction"
@@ -59,6 +61,9 @@ func errRowsUnseen(p *plan.Plan) error {
 func (t *Transaction) changeCatalog(
 	ctx context.Context, e Engine, s *Session, planned *plan.Plan, p *exec.Params,
 ) (*exec.Result, error) {
+	if err := t.checkMadePlain(e, planned); err != nil {
+		return nil, err
+	}
 	if err := t.storeMissing(ctx, e, s, planned, p); err != nil {
 		return nil, err
 	}
@@ -78,6 +83,19 @@ func (t *Transaction) changeCatalog(
 		}
 	}
 	return res, err
+}
+
+// checkMadePlain refuses to make a table plain while its rows wait for a Paxos round.
+func (t *Transaction) checkMadePlain(e Engine, planned *plan.Plan) error {
+	ch, ok := planned.Body.(*plan.Change)
+	if !ok || !strings.EqualFold(ch.Options[schema.OptionTransactionalMode], schema.ModeOff) {
+		return nil
+	}
+	if table, exists := e.Catalog().Table(ch.Keyspace, ch.Name); exists && t.buffer.PendingIn(table) {
+		return wire.Errorf(wire.CodeInvalid, "cannot turn off the transactional_mode of table %s, because the transaction has "+
+			"written to it: COMMIT, and then "+sendAlone, table.FullName()).WithState(sqlstate.ActiveTransaction)
+	}
+	return nil
 }
 
 // storeMissing writes the missing values that a change ends to the transaction's own rows, which the executor does not

@@ -193,5 +193,5 @@ func makeTransactional(t *schema.Table) string {
 	if lacksLayers(t) {
 		return "keep these rows in a transactional table"
 	}
-	return "first run ALTER TABLE " + t.QuotedName() + " WITH transactional_mode = 'full'"
+	return "first run ALTER TABLE " + t.QuotedName() + " WITH transactional_mode = 'mixed_reads'"
 }

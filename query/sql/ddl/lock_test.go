@@ -101,6 +101,9 @@ func TestScriptsLockEnumsAndSequences(t *testing.T) {
 		"DROP TYPE e":                                      "changes e",
 		"DROP SEQUENCE q":                                  "changes q",
 		"ALTER TABLE t ADD c e":                            "uses e",
+		"DROP TABLE t, other":                              ErrNeedsDraft,
+		"TRUNCATE t, other":                                ErrNeedsDraft,
+		"ALTER TABLE other ADD c int, ADD d int":           ErrNeedsDraft,
 		"ALTER TABLE t ADD c int":                          "",
 		"CREATE TABLE n (c e, d int DEFAULT nextval('q'))": "uses e, uses q",
 	} {
@@ -156,6 +159,7 @@ func TestWorkOnRowsRequiresADraft(t *testing.T) {
 		"ALTER TABLE t ADD c int":                        nil,
 	} {
 		e := newEngine(t)
+		e.must("CREATE TABLE other (k int PRIMARY KEY) WITH (transactional_mode = 'off')")
 		before := e.schema.Catalog
 		e.lacksDraft = true
 		if err := e.run(text); !errors.Is(err, want) || err != nil && e.schema.Catalog != before {
