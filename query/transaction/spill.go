@@ -1,30 +1,33 @@
 package transaction
 
-import "context"
+import (
+	"context"
 
-// Writes that cannot be kept in layers spill once they outgrow the buffer, such as those of tables that are not
-// transactional.
+	"github.com/nodedb/nodedb/vnodes/row"
+)
 
-// maySpill reports whether the statement may give up being atomic. In a block, that requires that the transaction has
-// written only tables that it has created or truncated, where no row is lost. A large transaction never spills, because
-// only the commit of its draft applies its layers.
+// Writes that cannot be kept in layers, such as those of plain tables in a transaction block, spill once they outgrow the buffer: they are stored
+// before COMMIT. Only staged tables take such rows, because nobody else sees them, and ROLLBACK discards them whole.
+
+// maySpill reports whether the buffered rows and the statement's are all in staged tables. A large transaction never
+// spills, because only the commit of its draft applies its layers.
 func (v *Overlay) maySpill() bool {
 	if v.s.Serializable || v.s.Locks || v.s.Repeated || v.s.Compound || v.b.OwesClaims() || v.b.Large() {
 		return false
 	}
-	if !v.s.Block {
-		return !v.s.checksDeferred // the rows may still violate a constraint
+	if v.s.checksDeferred { // the rows may still violate a constraint
+		return false
 	}
 	b := v.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, t := range b.tables {
-		if t.target && t.writes > 0 && !b.Schema.isFresh(id) && !b.Schema.isDropped(id) {
+		if t.target && t.writes > 0 && !b.Schema.isStaged(t.Table) && !b.Schema.isDropped(id) {
 			return false
 		}
 	}
 	for _, t := range v.s.Writes {
-		if !b.Schema.isFresh(t.Storage) {
+		if !b.Schema.isStaged(t) {
 			return false
 		}
 	}
@@ -40,20 +43,33 @@ func (v *Overlay) spill(ctx context.Context) error {
 		return b.failedSpill
 	}
 	v.forgetSaved()
-	if b.failedSpill = b.Commit(ctx, v.s.Level); b.failedSpill != nil {
+	v.noteSpilled() // first, because a commit that fails may have stored rows too
+	if err := b.Commit(ctx, v.s.Level); err != nil {
+		b.failedSpill = rolledBack(err)
 		return b.failedSpill
 	}
 	b.shown.end(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, t := range b.tables {
-		if t.writes > 0 {
-			b.noteUnbuffered(t.Table)
-		}
-	}
-	b.noteUnbuffered(v.s.Writes...)
 	b.reset()
-	b.spilled, b.unbuffered = true, true
 	v.direct.Store(true)
 	return nil
+}
+
+// noteSpilled records that no rollback to a savepoint can remove the buffered writes, or the statement's further ones.
+func (v *Overlay) noteSpilled() {
+	b := v.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.spilled == nil {
+		b.spilled = map[row.StorageID]int64{}
+	}
+	for _, w := range b.log {
+		b.spilled[w.mutation.Storage] = w.number
+	}
+	b.last++
+	for _, t := range v.s.Writes {
+		b.spilled[t.Storage] = b.last
+	}
+	b.unbuffered = true
 }
