@@ -98,7 +98,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 		switch path {
 		case "/v1/undo/k.t":
 			sent = "{}"
-		case "/v1/batch?inside":
+		case "/v1/batch?database=d":
 			sent = `{"database": "d", "statements": [{"cql": "SELECT 1"}, {"cql": "DELETE FROM t"}]}`
 		}
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+at(address, httpPort)+path, strings.NewReader(sent))
@@ -135,7 +135,7 @@ func TestWhoMayUseHTTP(t *testing.T) {
 	}
 	ask(http.MethodPost, "/v1/spans/o/t/split?at=424242", "admin", password)
 	for role, reads := range map[string]bool{"ann": false, "bob": true} {
-		if status, body := ask(http.MethodPost, "/v1/batch?inside", role, role); (status == http.StatusOK) != reads {
+		if status, body := ask(http.MethodPost, "/v1/batch?database=d", role, role); (status == http.StatusOK) != reads {
 			t.Errorf("%s, who may use the database: %t, gets %s", role, reads, body)
 		}
 		_, counts := ask(http.MethodGet, "/v1/rows?table=o.t", role, role)

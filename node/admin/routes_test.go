@@ -18,16 +18,16 @@ func TestEveryRouteReadsEverySpelling(t *testing.T) {
 			route.Parameters[i] = httpapi.Parameter{Name: p.Name, Kind: p.Kind}
 		}
 		handler := httpapi.New(httpapi.Options{Extra: []httpapi.Extra{route}}).Handler()
-		send := func(query string) (warning string) {
+		send := func(query string) (refusal string) {
 			w := httptest.NewRecorder()
 			got = ""
 			handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), route.Method, "http://127.0.0.1/probe?"+query, nil))
-			return w.Header().Get(httpapi.WarningHeader)
+			return w.Body.String()
 		}
 		for _, p := range route.Parameters {
 			for _, name := range []string{strings.ReplaceAll(p.Name, "_", "-"), strings.ToUpper(strings.ReplaceAll(p.Name, "_", ""))} {
-				if warning := send(name + "=true"); warning != "" || got != p.Name+"=true" {
-					t.Errorf("%s, %s: the handler got %q, with the warning %q", route.ID, name, got, warning)
+				if refusal := send(name + "=true"); refusal != "" || got != p.Name+"=true" {
+					t.Errorf("%s, %s: the handler got %q, with the refusal %q", route.ID, name, got, refusal)
 				}
 			}
 		}
@@ -35,7 +35,7 @@ func TestEveryRouteReadsEverySpelling(t *testing.T) {
 			t.Errorf("%s ignores the table's ID", route.ID)
 		}
 		if !strings.Contains(send("nonsense=1"), "unknown parameter") {
-			t.Errorf("%s does not warn of an unknown parameter", route.ID)
+			t.Errorf("%s does not refuse an unknown parameter", route.ID)
 		}
 	}
 }

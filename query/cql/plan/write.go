@@ -234,6 +234,9 @@ func (w *Write) checkPartition(place cql.Node) error {
 	if len(absent) == 0 {
 		return at(place, "Only EQ and IN relation are supported on the partition key (unless you use the token() function) for UPDATE and DELETE statements")
 	}
+	if w.Table.HiddenKey() != nil {
+		return NullIn(absent[0], at(place, "Table %s has no primary key, which this statement requires", w.Table.FullName()))
+	}
 	return NullIn(absent[0], at(place,
 		"Some partition key parts are missing: %s; the PRIMARY KEY of %s is %s",
 		names(absent), w.Table.FullName(), keyText(w.Table)))
@@ -245,8 +248,11 @@ func (w *Write) missingKeys(place cql.Node, absent []*schema.Column) error {
 		names(absent), w.Table.FullName(), keyText(w.Table)))
 }
 
+// JSONMarker is the name of the bind parameter of INSERT … JSON ?.
+const JSONMarker = "[json]"
+
 func (c *compiler) insertJSON(st *cql.Insert, w *Write) (_ *Write, err error) {
-	w.JSON, err = c.expr(st.JSON, types.VarcharType, "[json]")
+	w.JSON, err = c.expr(st.JSON, types.VarcharType, JSONMarker)
 	return w, err
 }
 

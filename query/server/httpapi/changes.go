@@ -37,7 +37,7 @@ var changesRoute = Route{
 	Description: "Streams one JSON object per line, or server-sent events with Accept: text/event-stream. Besides the " +
 		"changes there are {\"schema\": …} lines with the columns, and {\"resolved\": time, \"position\": …} lines. " +
 		"A failed stream ends with {\"error\": problem}. A position whose changes are gone gets 410.",
-	Line: changeLine, Errors: []int{410}, strict: true, PathParameters: tableInPath,
+	Line: changeLine, Errors: []int{410}, PathParameters: tableInPath,
 	Answers: Media{eventStreamType: "The data of an event is a ChangeLine, and its id is the position. A change has no " +
 		"event name; the others are named schema, resolved, progress and error."},
 	headers: []Parameter{Text("Last-Event-ID", "the position after which the stream resumes")},

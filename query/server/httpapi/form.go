@@ -12,7 +12,6 @@ import (
 	"mime/multipart"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -22,7 +21,7 @@ import (
 const multipartType = "multipart/form-data"
 
 // postedArguments reads the body of a route that has no other use for it.
-func (s *Server) postedArguments(w http.ResponseWriter, r *http.Request, route *Route) (all []argument, _ *Problem) {
+func (s *Server) postedArguments(w http.ResponseWriter, r *http.Request) (all []argument, _ *Problem) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(s.opts.HeaderTimeout)) // a test's recorder has none
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxHeader))
@@ -38,17 +37,9 @@ func (s *Server) postedArguments(w http.ResponseWriter, r *http.Request, route *
 		all = parseArguments(string(text))
 	}
 	if err != nil {
-		harmful := route.Method != http.MethodGet && route.mentionedIn(string(text))
-		return nil, ignore(w, harmful, "the body could not be read as parameters: %+.200q", err.Error())
+		return nil, invalidf("the body could not be read as parameters: %+.200q", err.Error())
 	}
 	return all, nil
-}
-
-// mentionedIn reports whether a text may have been meant to set one of the route's parameters, or to ask for a dry run.
-func (route *Route) mentionedIn(text string) bool {
-	text = foldName(text)
-	return strings.Contains(text, "dryrun") ||
-		slices.ContainsFunc(route.Parameters, func(p Parameter) bool { return strings.Contains(text, foldName(p.Name)) })
 }
 
 // jsonArguments reads the members of an object. An array repeats its parameter, and null omits it.

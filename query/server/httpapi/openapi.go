@@ -172,7 +172,7 @@ func (r *Route) describeErrors(types schemas) map[string]*huma.Response {
 
 // responseHeaders are the headers that responses may have.
 var responseHeaders = []Parameter{
-	Text(WarningHeader, "a warning, such as of an ignored parameter"),
+	Text(WarningHeader, "a warning, such as of a query that reads a whole table"),
 	Text(engineHeader, "the engine that answered").OneOf("cql", "sql"),
 	Switch(replayedHeader, "this is the stored response to an earlier request with the same "+keyHeader),
 	Text("WWW-Authenticate", "the challenge of Basic authentication"),

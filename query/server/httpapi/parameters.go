@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -45,9 +44,6 @@ func List(name, doc string) Parameter { return Parameter{Name: name, Doc: doc, K
 
 // IsOn reports whether a request has turned a Switch on.
 func IsOn(r *http.Request, name string) bool { return r.URL.Query().Get(name) == "true" }
-
-// maxParameterWarnings bounds the warnings in the headers of a response.
-const maxParameterWarnings = 8
 
 // argument is a parameter as a client has sent it.
 type argument struct {
@@ -93,10 +89,10 @@ func (s *Server) declared(route *Route, h http.HandlerFunc) http.HandlerFunc {
 		var posted []argument
 		var p *Problem
 		if route.Body == nil && route.RawBody == nil && r.ContentLength != 0 {
-			posted, p = s.postedArguments(w, r, route)
+			posted, p = s.postedArguments(w, r)
 		}
 		if p == nil {
-			r, p = route.resolve(w, r, posted)
+			r, p = route.resolve(r, posted)
 		}
 		if p != nil {
 			s.refuseUnread(w, p)
@@ -107,7 +103,7 @@ func (s *Server) declared(route *Route, h http.HandlerFunc) http.HandlerFunc {
 }
 
 // resolve returns a request whose URL has the arguments of its query and of its body in their declared form.
-func (route *Route) resolve(w http.ResponseWriter, r *http.Request, posted []argument) (*http.Request, *Problem) {
+func (route *Route) resolve(r *http.Request, posted []argument) (*http.Request, *Problem) {
 	arguments := append(parseArguments(r.URL.RawQuery), posted...)
 	if len(arguments) == 0 {
 		return r, nil
@@ -120,9 +116,9 @@ func (route *Route) resolve(w http.ResponseWriter, r *http.Request, posted []arg
 	for _, a := range arguments {
 		var p *Problem
 		if parameter, known := byName[foldName(a.name)]; known {
-			p = route.add(w, values, parameter, a)
-		} else {
-			p = route.unknown(w, a)
+			p = add(values, parameter, a)
+		} else if !route.polled {
+			p = route.unknown(a)
 		}
 		if p != nil {
 			return r, p
@@ -138,78 +134,41 @@ func (route *Route) resolve(w http.ResponseWriter, r *http.Request, posted []arg
 	return r, nil
 }
 
-// isSafeguard reports whether a request that lost this switch would do what its sender wants to prevent.
-func isSafeguard(name string) bool {
-	return slices.Contains([]string{"dryrun", "deletion", "verify", "cancel", "new"}, foldName(name))
-}
-
-// add adds an argument to the values of its parameter. What it cannot use is refused only if ignoring it could do harm.
-func (route *Route) add(w http.ResponseWriter, values url.Values, to Parameter, a argument) *Problem {
-	if to.Kind == KindSwitch && a.err == nil {
-		if on, valid := a.boolean(); valid {
-			a.value = strconv.FormatBool(on)
-		} else {
-			// Scripts send verify= and cancel= to mean false. The safeguards in a body have never had that form.
-			harmful := isSafeguard(to.Name) && (a.value != "" || route.Body != nil)
-			return ignore(w, route.strict || harmful, "%s: expected true or false, got %+.80q", to.Name, a.value)
-		}
-	}
+// add adds an argument to the values of its parameter.
+func add(values url.Values, to Parameter, a argument) *Problem {
 	if a.err != nil {
-		return ignore(w, route.strict || route.Method != http.MethodGet, "%s: %v", to.Name, a.err)
+		return invalidf("%s: %v", to.Name, a.err)
 	}
-	isUpload := route.Path == uploadPath // its parameters are the flags of a command
+	if to.Kind == KindSwitch {
+		on, valid := a.boolean()
+		if !valid {
+			return invalidf("%s: expected true or false, got %+.80q", to.Name, a.value)
+		}
+		a.value = strconv.FormatBool(on)
+	}
 	switch earlier := values.Get(to.Name); {
 	case !values.Has(to.Name), to.Kind == KindRepeated:
 		values.Add(to.Name, a.value)
 	case earlier == a.value:
-	case to.Kind == KindList && (!isUpload || !overlap(earlier, a.value)):
+	case to.Kind == KindList:
 		values.Add(to.Name, a.value)
-	case isUpload:
-		warnf(w, "the parameter %q is given twice; the last value counts", to.Name)
-		values.Set(to.Name, a.value)
-	case route.strict && route.Line != nil, to.Name == databaseParameter, isSafeguard(to.Name) && a.value == "true":
-		return invalidf("the parameter %q is given twice, as %.80q and %.80q", to.Name, earlier, a.value)
 	default:
-		warnf(w, "the parameter %q is given twice; the first value counts", to.Name)
+		return invalidf("the parameter %q is given twice, as %.80q and %.80q", to.Name, earlier, a.value)
 	}
 	return nil
 }
 
-// overlap reports whether a comma-separated list repeats the first item of an earlier one, and so replaces that list.
-func overlap(earlier, later string) bool {
-	first, _, _ := strings.Cut(earlier, ",")
-	return slices.Contains(strings.Split(later, ","), first)
-}
-
-// ignore warns of a part of a request that cannot be used, or refuses the request if going on would be harmful.
-func ignore(w http.ResponseWriter, harmful bool, format string, args ...any) *Problem {
-	if harmful {
-		return invalidf(format, args...)
+// unknown refuses an argument that the route does not declare. Ignoring a mistyped name would widen a command, or
+// weaken its consistency level.
+func (route *Route) unknown(a argument) *Problem {
+	var names []string
+	for _, parameter := range route.accepted() {
+		names = append(names, parameter.Name)
 	}
-	warnf(w, "%s; it is ignored", fmt.Sprintf(format, args...))
-	return nil
-}
-
-// unknown refuses an argument that the route does not declare, or warns of it.
-func (route *Route) unknown(w http.ResponseWriter, a argument) *Problem {
-	switch on, valid := a.boolean(); {
-	case route.strict:
-		var names []string
-		for _, parameter := range route.Parameters {
-			names = append(names, parameter.Name)
-		}
-		return invalidf("unknown parameter %.80q; expected one of %s", a.name, strings.Join(names, ", "))
-	case foldName(a.name) == "dryrun" && route.Method != http.MethodGet && (on || !valid):
-		return invalidf("%s %s has no dry run, and nothing was done", route.Method, route.Path)
+	if names == nil {
+		return invalidf("unknown parameter %+.80q; %s %s has no parameters", a.name, route.Method, route.Path)
 	}
-	warnf(w, "unknown parameter %+.80q is ignored; see /openapi.json", a.name)
-	return nil
-}
-
-func warnf(w http.ResponseWriter, format string, args ...any) {
-	if len(w.Header().Values(WarningHeader)) < maxParameterWarnings {
-		w.Header().Add(WarningHeader, fmt.Sprintf(format, args...))
-	}
+	return invalidf("unknown parameter %+.80q; expected one of %s", a.name, strings.Join(names, ", "))
 }
 
 // accepted returns the route's parameters, and the members of its body, which a client may put into the URL too.
@@ -236,8 +195,8 @@ func memberName(field reflect.StructField) string {
 	return name
 }
 
-// setMembers completes a decoded body by the members that are in the URL. Those of the body come first.
-func setMembers(w http.ResponseWriter, body any, values url.Values) {
+// setMembers completes a decoded body by the members that are in the URL.
+func setMembers(body any, values url.Values) *Problem {
 	request := reflect.ValueOf(body).Elem()
 	for i := range request.NumField() {
 		name, member := memberName(request.Type().Field(i)), request.Field(i)
@@ -255,17 +214,15 @@ func setMembers(w http.ResponseWriter, body any, values url.Values) {
 		case int:
 			var err error
 			if value, err = strconv.Atoi(text); err != nil {
-				warnf(w, "%s: expected a whole number, got %+.80q; it is ignored", name, text)
-				continue
+				return invalidf("%s: expected a whole number, got %+.80q", name, text)
 			}
 		default:
-			warnf(w, "%s is ignored in the URL; make it a member of the JSON body", name)
-			continue
+			return invalidf("%s cannot be in the URL; make it a member of the JSON body", name)
 		}
 		if !member.IsZero() && !reflect.DeepEqual(member.Interface(), value) {
-			warnf(w, "%s has different values in the URL and in the body; that of the body counts", name)
-			continue
+			return invalidf("%s has different values in the URL and in the body", name)
 		}
 		member.Set(reflect.ValueOf(value))
 	}
+	return nil
 }

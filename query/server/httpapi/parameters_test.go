@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -34,8 +33,8 @@ func TestEveryRouteReadsEverySpelling(t *testing.T) {
 		for _, p := range x.accepted() {
 			route.checkParameter(p)
 		}
-		if w := route.send("nonsense=1", ""); (w.Code != http.StatusOK) != x.strict ||
-			!strings.Contains(fmt.Sprint(w.Header(), w.Body), `unknown parameter`) {
+		if w := route.send("nonsense=1", ""); strings.Contains(w.Body.String(), "unknown parameter") == x.polled ||
+			x.polled && strings.HasPrefix(x.Path, "/v1/") {
 			t.Errorf("%s, an unknown parameter: %d %s", x.ID, w.Code, w.Body)
 		}
 		if w := route.send("dryRun", ""); x.Method != http.MethodGet && !strings.Contains(w.Body.String(), "dry") {
@@ -74,25 +73,19 @@ func (route routeProbe) checkParameter(p Parameter) {
 		}
 	}
 	want("N=true", "", "true")
-	if route.strict || route.Method != http.MethodGet {
-		want("N=%", "")
-	}
+	want("N=%", "")
 	if route.Body == nil && route.RawBody == nil {
 		for _, body := range []string{"N=true", `{"N": true}`, `{"N": ["true"]}`, formOf("N", "true")} {
 			want("", body, "true")
 		}
 	}
-	switch twice := "N=true&N=false"; {
-	case p.Kind == KindRepeated:
+	switch twice := "N=true&N=false"; p.Kind {
+	case KindRepeated:
 		want(twice, "", "true", "false")
-	case p.Kind == KindList:
+	case KindList:
 		want(twice, "", "true,false")
-	case route.Path == uploadPath:
-		want(twice, "", "false")
-	case route.strict && route.Line != nil, p.Name == databaseParameter:
-		want(twice, "")
 	default:
-		want(twice, "", "true")
+		want(twice, "")
 	}
 	if p.Kind != KindSwitch {
 		want("N=;", "", ";")
@@ -102,45 +95,55 @@ func (route routeProbe) checkParameter(p Parameter) {
 	want("N=0&N=no&N=off", "", "false")
 }
 
-func TestOnlyHarmfulArgumentsAreRefused(t *testing.T) {
+func TestArgumentsThatCannotBeUsedAreRefused(t *testing.T) {
 	s := newServer(t, &fake{}, func(*Options) {})
 	repair := &Route{Method: http.MethodPost, Parameters: []Parameter{Switch("verify", ""), Switch("local", ""), Text("ttl", "")}}
-	upload := &Route{Method: http.MethodPost, Path: uploadPath, Parameters: []Parameter{List("key", "")}}
-	const refused = "refused"
 	for _, c := range []struct {
 		route             *Route
 		query, body, want string
 	}{
-		{repair, "verify=", "", ""},
-		{repair, "local=maybe", "", ""},
-		{repair, "ttl=1h&ttl=2h", "", "ttl=1h"},
-		{repair, "ttl=1h", `{"ttl":"2h"}`, "ttl=1h"},
-		{repair, "verify", "{oops", "verify=true"},
-		{repair, "", strings.Repeat("x", maxHeader+1), ""},
-		{upload, "key=a&key=b,a", "", "key=b%2Ca"},
-		{repair, "verify=maybe", "", refused},
-		{repair, "verify=0&verify=1", "", refused},
-		{repair, "", "{verify: true}", refused},
-		{repair, "", "{dry_run: true}", refused},
-		{&undoRoute, "dry_run=", "", refused},
-		{&undoRoute, "deletions=maybe", "", refused},
+		{repair, "verify=", "", "expected true or false"},
+		{repair, "local=maybe", "", "expected true or false"},
+		{repair, "ttl=1h&ttl=2h", "", "given twice"},
+		{repair, "ttl=1h", `{"ttl":"2h"}`, "given twice"},
+		{repair, "verify", "{oops", "could not be read"},
+		{repair, "", strings.Repeat("x", maxHeader+1), "could not be read"},
+		{repair, "tll=1h", "", "expected one of verify, local, ttl"},
+		{&queryRoute, "consistancy=ALL", "", "consistency"},
+		{&undoRoute, "dry_run=", "", "expected true or false"},
 	} {
 		w := routeProbe{t, s, c.route}.send(c.query, c.body)
-		got := w.Body.String()
-		if w.Code == http.StatusBadRequest {
-			got = refused
-		}
-		if warning := w.Header().Get(WarningHeader); got != c.want || got != refused && warning == "" {
-			t.Errorf("%q with the body %.20q: got %q and the warning %q, want %q", c.query, c.body, got, warning, c.want)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), c.want) {
+			t.Errorf("%q with the body %.20q: got %d %s, want %q", c.query, c.body, w.Code, w.Body, c.want)
 		}
 	}
 }
 
-func TestMembersInTheURLAreUsedOrReported(t *testing.T) {
-	silent := func(body reflect.Value, name, value string) bool {
-		w := httptest.NewRecorder()
-		setMembers(w, body.Interface(), url.Values{name: {value}})
-		return w.Header().Get(WarningHeader) == ""
+func TestOtherNamesOfTheStatementAreToldOfCQL(t *testing.T) {
+	s := newServer(t, &fake{}, func(*Options) {})
+	for _, request := range [][2]string{
+		{"/v1/query", `{"sql": "SELECT 1"}`}, {"/v1/query", `{"Query": "SELECT 1"}`}, {"/v1/batch", `{"statements": [{"sql": "a"}]}`},
+	} {
+		if w := do(s, "POST", request[0], request[1]); !strings.Contains(w.Body.String(), `goes into \"cql\"`) {
+			t.Errorf("%s: got %s", request[1], w.Body)
+		}
+	}
+}
+
+func TestInsertJSONAcceptsAnObject(t *testing.T) {
+	s := realServer(t)
+	run(t, s, `{"cql":"CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}"}`)
+	run(t, s, `{"cql":"CREATE TABLE ks.t (k bigint PRIMARY KEY, v text)"}`)
+	run(t, s, `{"cql":"INSERT INTO ks.t JSON ?", "params": [ {"k": 9007199254740993, "v": "\"a\""} ]}`)
+	const want = `[{"k":9007199254740993,"v":"\"a\""}]`
+	if w := do(s, "POST", "/v1/query", `{"cql":"SELECT * FROM ks.t"}`); !strings.Contains(w.Body.String(), want) {
+		t.Errorf("got %s, want the rows %s", w.Body, want)
+	}
+}
+
+func TestMembersInTheURLAreUsedOrRefused(t *testing.T) {
+	accepts := func(body reflect.Value, name, value string) bool {
+		return setMembers(body.Interface(), url.Values{name: {value}}) == nil
 	}
 	for _, route := range []Route{queryRoute, batchRoute, undoRoute} {
 		for _, p := range route.accepted()[len(route.Parameters):] {
@@ -148,10 +151,10 @@ func TestMembersInTheURLAreUsedOrReported(t *testing.T) {
 			if p.Kind == KindSwitch {
 				value = "true"
 			}
-			if silent(body, p.Name, value) && body.Elem().IsZero() {
+			if accepts(body, p.Name, value) && body.Elem().IsZero() {
 				t.Errorf("%s ignores %s", route.ID, p.Name)
 			}
-			if silent(body, p.Name, "2") {
+			if accepts(body, p.Name, "2") {
 				t.Errorf("%s accepts two values of %s", route.ID, p.Name)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -93,7 +94,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 		p = cmp.Or(checkContentType(r, false), decode(body, v))
 	}
 	if p == nil && r.URL.RawQuery != "" {
-		setMembers(w, v, r.URL.Query())
+		p = setMembers(v, r.URL.Query())
 	}
 	return p
 }
@@ -180,8 +181,13 @@ func syntaxText(e *jsontext.SyntacticError) string {
 	return fmt.Sprintf("not JSON: %v", e.Err)
 }
 
+// statementNames are what other APIs call the member "cql".
+var statementNames = []string{"sql", "query", "statement", "q"}
+
 func meaningText(e *jsonv2.SemanticError) string {
 	switch name := e.JSONPointer.LastToken(); {
+	case errors.Is(e, jsonv2.ErrUnknownName) && slices.Contains(statementNames, strings.ToLower(name)):
+		return fmt.Sprintf(`unknown member %q; a statement goes into "cql", whether it is CQL or SQL`, name)
 	case errors.Is(e, jsonv2.ErrUnknownName):
 		return fmt.Sprintf("unknown member %q; see /openapi.json", name)
 	case e.JSONPointer == "":

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 )
@@ -25,7 +26,7 @@ type Route struct {
 	// OptionalBody says that a request may leave RawBody out.
 	OptionalBody bool
 
-	strict        bool        // an unknown parameter is an error instead of a warning
+	polled        bool        // monitors add parameters of their own, which cannot change the response
 	keyed         bool        // it honours an Idempotency-Key
 	refusesTokens bool        // it issues a credential, which would outlive a token
 	alsoPosted    bool        // a GET of Prometheus that may be a POST of a form
@@ -129,6 +130,7 @@ func (s *Server) routes() []ownRoute {
 	all := []ownRoute{{queryRoute, s.limited(s.query)}, {batchRoute, s.limited(s.batch)}}
 	addGet := func(path, id, summary string, h http.HandlerFunc, answer any) {
 		route := Route{Method: http.MethodGet, Path: path, ID: id, Summary: summary, Answer: answer}
+		route.polled = !strings.HasPrefix(path, "/v1/")
 		all = append(all, ownRoute{route, h})
 	}
 	live := func(w http.ResponseWriter, _ *http.Request) { answerJSON(w, Health{"ok"}) }
@@ -144,7 +146,7 @@ func (s *Server) routes() []ownRoute {
 	if s.opts.Metrics != nil {
 		all = append(all, ownRoute{Route{
 			Method: http.MethodGet, Path: "/metrics", ID: "metrics", Summary: "Get this node's metrics in Prometheus format",
-			Answers: plainText("Prometheus' exposition format"),
+			Answers: plainText("Prometheus' exposition format"), polled: true,
 		}, s.opts.Metrics.ServeHTTP})
 	}
 	if s.opts.Loader != nil {

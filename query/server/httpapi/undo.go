@@ -36,7 +36,7 @@ var (
 			Text("to", "likewise. By default now."),
 			Text("limit", "the most deletions, and the most other writes, to list. By default 10.").Integers(1, undo.MaxListed),
 		},
-		strict: true, Answer: undo.RecentChanges{}, PathParameters: tableInPath,
+		Answer: undo.RecentChanges{}, PathParameters: tableInPath,
 	}
 )
 

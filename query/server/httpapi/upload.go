@@ -100,7 +100,7 @@ func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipar
 	case part == nil:
 		return nil, invalidf("the form has no file; send one as curl -F file=@NAME does")
 	}
-	if r, p = uploadRoute(s.opts.Loader).resolve(w, r, fields); p == nil {
+	if r, p = uploadRoute(s.opts.Loader).resolve(r, fields); p == nil {
 		p = s.admitUpload(r)
 	}
 	if p != nil {
@@ -163,7 +163,7 @@ func uploadRoute(loader Loader) *Route {
 		Description: "The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed, or a multipart form with " +
 			"one such file. Its format is detected. An ambiguous file is rejected before anything is written, and " +
 			"the error names the parameter to set.",
-		Answer: report, strict: true,
+		Answer: report,
 	}
 	for _, name := range names {
 		declare := Text

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"net/http"
 	"slices"
@@ -135,6 +136,9 @@ func memberFor(marker string, markers []query.ColumnSpec, items map[string]json.
 }
 
 func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
+	if marker.Name == plan.JSONMarker && bytes.HasPrefix(item, []byte("{")) { // the row of INSERT … JSON ?
+		item, _ = jsontext.AppendQuote(nil, item) // the request has been checked for UTF-8
+	}
 	v, err := b.convert(b.memory, marker.Type, item)
 	if b.memory.Err() != nil {
 		return nil, charge(b.memory, 0)
