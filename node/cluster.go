@@ -172,6 +172,9 @@ func (c *cluster) changeSchema(ctx context.Context, ch *schema.Change) (target s
 		return schema.Target{}, "", err
 	}
 	before := c.Catalog()
+	if err := checkTruncate(ch, before, c.log.State().Ring, c.Alive); err != nil {
+		return schema.Target{}, "", err
+	}
 	doomed := doomedBy(before, ch)
 	unfinished := c.finishTransactions(ctx, doomed)
 	unpublished := c.publishDoomedLogs(ctx, ch)
