@@ -298,6 +298,12 @@ func TestS3ChunksHaveThePermissionsOfTheirBucket(t *testing.T) {
 	s.run("REVOKE ALL ON s3.b_1 FROM owner", "GRANT SELECT ON s3.b_1 TO ann")
 	run("owner", "403", all...)
 	run("ann", "200", read)
+	for _, statement := range []string{"REVOKE SELECT ON s3.b_1__chunks FROM ann", "GRANT SELECT ON s3.b_1__chunks TO owner"} {
+		if _, err := s.admin.Query(t.Context(), statement, nil); err == nil || !strings.Contains(err.Error(), "would have no effect") {
+			t.Errorf("%s: %v", statement, err)
+		}
+	}
+	s.run("GRANT SELECT ON s3.b_1__chunks TO ann", "REVOKE SELECT ON s3.b_1__chunks FROM owner") // they ask for what holds
 	s.run("ALTER TABLE s3.b_1 ALTER etag MASKED WITH DEFAULT")
 	run("ann", "403", read)
 

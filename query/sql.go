@@ -125,6 +125,9 @@ func (e *Engine) Abandon(pageState []byte) {
 // harm if the change then fails.
 func (e *Engine) keepViews(ctx context.Context, change *schema.Change, p *Params) (warnings []string, err error) {
 	s := e.exec.Schema()
+	if err := sql.CheckFieldRename(change, s); err != nil {
+		return nil, err
+	}
 	pins, err := sql.PinViewsBefore(change, s)
 	if err != nil {
 		return nil, err
@@ -135,5 +138,5 @@ func (e *Engine) keepViews(ctx context.Context, change *schema.Change, p *Params
 			return nil, err
 		}
 	}
-	return append(pins.Warnings, sql.FieldRenameWarnings(change, s)...), nil
+	return pins.Warnings, nil
 }

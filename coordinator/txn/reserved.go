@@ -46,7 +46,7 @@ func CheckLayers(
 ) error {
 	for _, id := range reservation.Layers {
 		if layer, exists := c.TableByStorage(id); !exists || mayHaveRows(ctx, read, layer, s) {
-			return &view.SchemaChanged{Keyspace: t.Keyspace, Table: t.Name, Locked: true, ReservedBy: reservation.Draft}
+			return &view.SchemaChanged{Table: t.FullName(), Locked: true, ReservedBy: reservation.Draft}
 		}
 	}
 	return nil

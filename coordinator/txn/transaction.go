@@ -155,14 +155,14 @@ var ErrTableGone = errors.New("a table was dropped or truncated during the trans
 
 // Conflict says that a transaction lost to others until its deadline. Nothing was written.
 type Conflict struct {
-	Keyspace, Table string
-	Key             []byte // of the partition of the last conflict
-	Attempts        int
+	Table    string // its full name
+	Key      []byte // of the partition of the last conflict
+	Attempts int
 }
 
 func (e *Conflict) Error() string {
-	return fmt.Sprintf("The transaction conflicted with others on a partition of %s.%s until it timed out (%d attempts). "+
-		"Nothing was written: retry it", e.Keyspace, e.Table, e.Attempts)
+	return fmt.Sprintf("The transaction conflicted with others on a partition of %s until it timed out (%d attempts). "+
+		"Nothing was written: retry it", e.Table, e.Attempts)
 }
 
 // TooLarge says that a transaction exceeds a limit. Nothing was written.
@@ -176,10 +176,10 @@ func (e *TooLarge) Error() string {
 }
 
 // NotTransactional says that a table can't take part in transactions.
-type NotTransactional struct{ Keyspace, Table, Why string }
+type NotTransactional struct{ Table, Why string }
 
 func (e *NotTransactional) Error() string {
-	return fmt.Sprintf("%s.%s cannot be used in a transaction: %s", e.Keyspace, e.Table, e.Why)
+	return fmt.Sprintf("%s cannot be used in a transaction: %s", e.Table, e.Why)
 }
 
 func checkTransactional(t *schema.Table) error {
@@ -194,5 +194,5 @@ func checkTransactional(t *schema.Table) error {
 	default:
 		return nil
 	}
-	return &NotTransactional{t.Keyspace, t.Name, why}
+	return &NotTransactional{t.FullName(), why}
 }

@@ -168,7 +168,7 @@ func (t *transactor) nothingWritten(err error) error {
 		failure.Write = false
 	case errors.As(err, &timeout), errors.Is(err, context.DeadlineExceeded):
 		if p := t.conflict; p != nil {
-			return &Conflict{Keyspace: p.r.Table.Keyspace, Table: p.r.Table.Name, Key: p.r.Spec.Key, Attempts: t.attempts}
+			return &Conflict{Table: p.r.Table.FullName(), Key: p.r.Spec.Key, Attempts: t.attempts}
 		}
 		return &coordinator.Timeout{Level: consistency.Serial, Received: timeout.Received, BlockFor: timeout.BlockFor}
 	}

@@ -16,26 +16,24 @@ import (
 
 // SchemaChanged says that a write does not suit its table as it is now. Nothing was written.
 type SchemaChanged struct {
-	Keyspace, Table string
-	Change          string // a clause, such as "column n got a default"
-	Locked          bool   // the change is a lock, so the same write may succeed later
-	ReservedBy      string // the lock is only of the rows that this draft is committing
+	Table      string // its full name
+	Change     string // a clause, such as "column n got a default"
+	Locked     bool   // the change is a lock, so the same write may succeed later
+	ReservedBy string // the lock is only of the rows that this draft is committing
 }
 
 func (e *SchemaChanged) Error() string {
 	if e.ReservedBy != "" {
-		return fmt.Sprintf("a large transaction is committing the same rows of table %s.%s: run the statement again",
-			e.Keyspace, e.Table)
+		return fmt.Sprintf("a large transaction is committing the same rows of table %s: run the statement again", e.Table)
 	}
 	if e.Locked {
-		return fmt.Sprintf("table %s.%s is locked by a transaction that changes its schema: run the statement again", e.Keyspace, e.Table)
+		return fmt.Sprintf("table %s is locked by a transaction that changes its schema: run the statement again", e.Table)
 	}
-	return fmt.Sprintf("table %s.%s was altered while the statement ran (%s): run the statement again",
-		e.Keyspace, e.Table, e.Change)
+	return fmt.Sprintf("table %s was altered while the statement ran (%s): run the statement again", e.Table, e.Change)
 }
 
 func schemaChanged(t *schema.Table, format string, args ...any) error {
-	return &SchemaChanged{Keyspace: t.Keyspace, Table: t.Name, Change: fmt.Sprintf(format, args...)}
+	return &SchemaChanged{Table: t.FullName(), Change: fmt.Sprintf(format, args...)}
 }
 
 // CheckPlanned returns a *SchemaChanged if a mutation that was built for one version of a table is wrong for the
@@ -139,7 +137,7 @@ func (v *View) TableNow(planned *schema.Table) (now *schema.Table, needs uint64)
 // CheckLock returns a *SchemaChanged if another transaction has locked the table.
 func (v *View) CheckLock(planned *schema.Table) error {
 	if holder := v.Catalog.LockOf(planned.Storage); holder != "" && holder != planned.Holder {
-		return &SchemaChanged{Keyspace: planned.Keyspace, Table: planned.Name, Locked: true}
+		return &SchemaChanged{Table: planned.FullName(), Locked: true}
 	}
 	return nil
 }

@@ -328,9 +328,10 @@ func TestRestoreAroundADropWithATimestamp(t *testing.T) {
 func TestRestoreReportsWhatItLeavesOut(t *testing.T) {
 	c, place := startCluster(t), t.TempDir()
 	c.exec("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-		"CREATE TYPE ks.p (x int)", "CREATE TABLE ks.t (k int PRIMARY KEY, v int, u frozen<p>)", "CREATE INDEX i ON ks.t (v)",
+		"CREATE TABLE ks.t (k int PRIMARY KEY, v int, x int)", "CREATE INDEX i ON ks.t (v)",
+		"CREATE VIEW ks.reads_x AS SELECT x FROM ks.t", "ALTER TABLE ks.t DROP x",
 		"CREATE MATERIALIZED VIEW ks.m AS SELECT * FROM ks.t WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)",
-		"CREATE VIEW ks.reads_x AS SELECT u.x FROM ks.t", "INSERT INTO ks.t (k, v) VALUES (1, 1)", "ALTER TYPE ks.p RENAME x TO z")
+		"INSERT INTO ks.t (k, v) VALUES (1, 1)")
 	c.mustCommand("backup", place)
 	if notes := c.mustCommand("verify", place).Notes; len(notes) != 1 || !strings.Contains(notes[0], "VIEW ks.reads_x") {
 		t.Errorf("verify noted %q", notes)

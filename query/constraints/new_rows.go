@@ -44,7 +44,7 @@ func UnsetInNewRows(catalog *schema.Catalog, writes []coordinator.Write, reads [
 			unread = slices.DeleteFunc(unread, func(e row.Entry) bool { return readsRow(&reads[at].Spec, e.Clustering) })
 		}
 		if slices.ContainsFunc(unread, func(e row.Entry) bool { return lacksCells(t, e.Fragment) }) {
-			return &view.SchemaChanged{Keyspace: t.Keyspace, Table: t.Name, Change: "a column was added"}
+			return &view.SchemaChanged{Table: t.FullName(), Change: "a column was added"}
 		}
 		if err := unsetInPartition(t, own, m, now); err != nil {
 			return err

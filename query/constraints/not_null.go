@@ -68,7 +68,7 @@ func (n NotNull) checkRow(required []*schema.Column, was, is row.View) error {
 		}
 		if planned, ok := n.Table.ColumnByID(c.ID); !ok || !planned.NotNull() {
 			change := "column " + c.Name + " got the constraint NOT NULL"
-			return &view.SchemaChanged{Keyspace: n.Table.Keyspace, Table: n.Table.Name, Change: change}
+			return &view.SchemaChanged{Table: n.Table.FullName(), Change: change}
 		}
 		why := "the statement would leave the row without that value"
 		if after[i] == expiresEarly {

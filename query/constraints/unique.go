@@ -240,8 +240,8 @@ func DuplicateKey(t *schema.Table) error {
 	for _, c := range slices.Concat(t.PartitionKey, t.Clustering) {
 		names = append(names, c.Name)
 	}
-	return violation(t, sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s.%s `+
-		"already has a row with this (%s)", t.KeyName(), t.Keyspace, t.Name, strings.Join(names, ", "))
+	return violation(t, sqlstate.UniqueViolation, t.KeyName(), `duplicate key value violates unique constraint "%s": table %s `+
+		"already has a row with this (%s)", t.KeyName(), t.FullName(), strings.Join(names, ", "))
 }
 
 // claimIn returns the claim that a row with some cells has in a unique index at a time. Its key is nil if it has none.

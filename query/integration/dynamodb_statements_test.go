@@ -93,23 +93,24 @@ func (s *server) events(table string) string {
 	return strings.Join(regexp.MustCompile(`INSERT|MODIFY|REMOVE|v\d`).FindAllString(fmt.Sprintf("%s", s.records(table)), -1), " ")
 }
 
-func TestDeletionsWithoutStreamRecordsWarn(t *testing.T) {
+func TestDeletionsWithoutStreamRecordsAreRefused(t *testing.T) {
 	s := startDynamoDB(t)
 	s.create("things", "S", "S", withStream)
 	unrecorded := []string{
 		"INSERT INTO dynamo.things (pk, sk) VALUES ('b', 'b') USING TTL 600", "DELETE FROM dynamo.things WHERE pk = 'b'",
-		"DELETE FROM dynamo.things WHERE pk = lower('B') AND sk > 'a'",
-	}
-	s.answers("auto", "TRUNCATE dynamo.things", "gets no record")
-	for _, statement := range unrecorded {
-		s.answers("sql", statement, "gets no record")
+		"DELETE FROM dynamo.things WHERE pk = lower('B') AND sk > 'a'", "TRUNCATE dynamo.things",
 	}
 	s.Exec("INSERT INTO dynamo.things (pk, sk) VALUES ('b', 'c'); INSERT INTO dynamo.things (pk, sk) VALUES ('b', 'd')")
+	for _, statement := range unrecorded {
+		s.answers("sql", statement, "would get no record")
+	}
+	s.answers("auto", "TRUNCATE dynamo.things", "would get no record")
+	s.answers("auto", "BEGIN BATCH DELETE FROM dynamo.things WHERE pk = 'b'; APPLY BATCH", "would get no record")
 	s.answers("sql", "DELETE FROM dynamo.things WHERE pk = 'b' RETURNING pk", noWarning)
-	if got := s.events("things"); got != "INSERT INSERT INSERT REMOVE REMOVE" {
+	if got := s.events("things"); got != "INSERT INSERT REMOVE REMOVE" {
 		t.Errorf("the stream has %s", got)
 	}
-	for _, statement := range append(unrecorded, "TRUNCATE dynamo.things") {
+	for _, statement := range unrecorded { // the stream is now disabled
 		s.answers("sql", statement, noWarning)
 	}
 }

@@ -21,22 +21,15 @@ func TestStoredTextFollowsARenamedField(t *testing.T) {
 	} {
 		c.must("%s", text)
 	}
-	rename := func(pairs string, warns bool) {
-		t.Helper()
-		res, err := c.page("ALTER TYPE p RENAME "+pairs, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if (len(res.Warnings) > 0) != warns || warns && (len(res.Warnings) > 1 || !strings.HasPrefix(res.Warnings[0], "View ks.reads_x ")) {
-			t.Errorf("RENAME %s warned %q", pairs, res.Warnings)
-		}
+	for _, pairs := range []string{"x TO y AND y TO x", "x TO z"} {
+		c.refuses("ALTER TYPE p RENAME "+pairs, nil, "because view ks.reads_x reads it")
 	}
-	rename("x TO y AND y TO x", true)
-	rename("x TO y AND y TO x", true)
-	rename(`y TO "Y"`, false)
-	rename("x TO z", true)
-	c.refuses("SELECT * FROM reads_x", nil, "in view ks.reads_x")
-	c.must("CREATE OR REPLACE VIEW reads_x AS SELECT c.z AS n FROM t")
+	c.must(`ALTER TYPE p RENAME y TO "Y"`)
+	c.must("DROP VIEW reads_x")
+	for _, pairs := range []string{`x TO "Y" AND "Y" TO x`, `x TO "Y" AND "Y" TO x`, "x TO z"} {
+		c.must("ALTER TYPE p RENAME %s", pairs)
+	}
+	c.must("CREATE VIEW reads_x AS SELECT c.z AS n FROM t")
 	c.must("ALTER TYPE p ADD x int")
 
 	for text, want := range map[string]string{

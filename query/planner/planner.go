@@ -33,7 +33,8 @@ type Statement struct {
 // It may change Text and Client.Language, to those for which a driver would get the same plan.
 func (st *Statement) Plan() (*plan.Plan, error) {
 	if st.Client.Interface == dialect.Driver || st.Client.Interface == dialect.Direct {
-		return st.planForDriver()
+		p, err := st.planForDriver()
+		return p, st.pastDatabaseName(err)
 	}
 	st.truncateNames()
 	p, err := st.planForSession()
@@ -52,7 +53,7 @@ func (st *Statement) planForSession() (*plan.Plan, error) {
 		named.Text = syntax.NameMarkers(st.Text)
 		p, err := named.planForDriver()
 		if err != nil {
-			return nil, err
+			return nil, named.pastDatabaseName(err)
 		}
 		if _, isSQL := p.Body.(*sql.Statement); !isSQL { // SQL is planned again below, with the hints
 			return p, nil

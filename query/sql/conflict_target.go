@@ -76,8 +76,11 @@ func (b *writeBinder) checkConflictTarget() {
 	if b.at = c.At; c.Constraint != "" {
 		eval.FailAs("42704", "constraint %s for table %s does not exist; its primary key is %s", c.Constraint, b.t.Name, b.t.KeyName())
 	}
-	eval.FailAs("42P10", "there is no unique constraint matching the ON CONFLICT specification; the primary key is (%s)",
-		QuoteColumns(b.keys()))
+	const unmatched = "there is no unique constraint matching the ON CONFLICT specification"
+	if b.t.HiddenKey() != nil {
+		eval.FailAs("42P10", unmatched+"; table %s has no primary key", b.t.FullName())
+	}
+	eval.FailAs("42P10", unmatched+"; the primary key is (%s)", QuoteColumns(b.keys()))
 }
 
 // checkArbiters refuses the indexes in which several rows may have the inserted values.

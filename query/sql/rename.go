@@ -1,17 +1,18 @@
 package sql
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// FieldRenameWarnings returns a warning for each view that names a field which an ALTER TYPE … RENAME is about to rename.
-// A view is stored as text, so it fails afterwards, or reads another field once one has the old name.
-func FieldRenameWarnings(ch *schema.Change, s *plan.Schema) (warnings []string) {
+// CheckFieldRename refuses an ALTER TYPE … RENAME of a field that a view names. A view is stored as text, so it would
+// fail afterwards, or read another field once one has the old name.
+func CheckFieldRename(ch *schema.Change, s *plan.Schema) error {
 	if ch.Op != schema.AlterType || len(ch.Renamed) == 0 {
 		return nil
 	}
@@ -25,18 +26,19 @@ func FieldRenameWarnings(ch *schema.Change, s *plan.Schema) (warnings []string) 
 	}
 	catalog, _, err := s.Catalog.Apply(&trial, s.Catalog.Epoch+1)
 	if err != nil {
-		return nil // the metadata log reports what is wrong with the change
+		return nil //nolint:nilerr // the metadata log reports what is wrong with the change
 	}
 	renamed := &plan.Schema{Catalog: catalog, System: s.System, CompileFormula: s.CompileFormula}
 	for _, keyspace := range slices.Sorted(maps.Keys(catalog.Keyspaces)) {
 		for _, view := range slices.Sorted(maps.Keys(catalog.Keyspaces[keyspace].SQLViews)) {
 			if !viewWorks(renamed, keyspace, view) && viewWorks(s, keyspace, view) {
-				warnings = append(warnings, fmt.Sprintf("View %s.%s still reads a renamed field of type %s.%s by its old name: "+
-					"update its query with CREATE OR REPLACE VIEW", keyspace, view, ch.Keyspace, ch.Name))
+				return wire.Errorf(wire.CodeInvalid, "Cannot rename a field of type %s, because view %s reads it by its "+
+					"name: drop the view first, and create it again afterwards", catalog.NameOf(ch.Keyspace, ch.Name),
+					catalog.NameOf(keyspace, view)).WithState(sqlstate.DependentObjects)
 			}
 		}
 	}
-	return warnings
+	return nil
 }
 
 func viewWorks(s *plan.Schema, keyspace, view string) bool {

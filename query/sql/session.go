@@ -10,6 +10,8 @@ import (
 	"github.com/nodedb/nodedb/query/sql/syntax"
 
 	"github.com/nodedb/nodedb/query/postgres/settings"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/vnodes/base/dberr"
 )
 
 // Semantics numbers the meaning of SQL's functions, casts and operators. Nodes run parts of each other's queries only
@@ -38,6 +40,10 @@ func (b *binder) has(rule dialect.Rule) bool { return dialect.OfSession(b.schema
 
 // nameOf returns the name of a relation with the keyspace that it is written with, if any.
 func (b *binder) nameOf(f *syntax.From) cql.Name {
+	if err := b.schema.CheckSchema(f.Database, f.Keyspace); err != nil {
+		b.at = f.At
+		eval.Check(sqlstate.Default(sqlstate.UndefinedTable, dberr.With(dberr.UndefinedTable, err)))
+	}
 	return cql.Name{Keyspace: eval.Must(b.schema.KeyspaceOf(f.Database, f.Keyspace)), Name: f.Name}
 }
 

@@ -102,7 +102,7 @@ func (b *binder) view(f *syntax.From) (relation, bool) {
 	first := len(b.plan.Needs)
 	r, err := b.stored(b.schema.Catalog.Keyspaces[keyspace], f.Name)
 	if b.at = f.At; err != nil {
-		eval.Failf("in view %s.%s: %w", keyspace, f.Name, err)
+		eval.Failf("in view %s: %w", b.schema.Catalog.NameOf(keyspace, f.Name), err)
 	}
 	b.noteSource(f, r)
 	readAsOwner(b.plan, first, schema.TableResource(keyspace, f.Name))

@@ -60,12 +60,12 @@ func (p *Pins) add(v viewName, before *plan.Schema) (err error) {
 	ch := ReplaceView(v.keyspace, v.name, definition)
 	for _, s := range []*plan.Schema{before, p.Schema} {
 		if s.Catalog, _, err = s.Catalog.Apply(&ch, s.Catalog.Epoch+1); err != nil {
-			return v.errRebinds()
+			return v.errRebinds(before)
 		}
 	}
 	if p.Changes = append(p.Changes, ch); !fixed {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("The query of view %s.%s was rewritten with qualified names, "+
-			"so that it reads the same columns as before", v.keyspace, v.name))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("The query of view %s was rewritten with qualified names, "+
+			"so that it reads the same columns as before", before.Catalog.NameOf(v.keyspace, v.name)))
 	}
 	return nil
 }
@@ -81,11 +81,8 @@ func PinViewsBefore(ch *schema.Change, s *plan.Schema) (Pins, error) {
 		return Pins{}, nil // the metadata log reports what is wrong with the change
 	}
 	pins, err := PinViews(s, &after)
-	if len(ch.Columns) > 0 {
-		for _, v := range pins.unpinned {
-			pins.Warnings = append(pins.Warnings, fmt.Sprintf("View %s.%s could not be rewritten to ignore the new column, "+
-				"so it may fail or return other results: name its columns with CREATE OR REPLACE VIEW", v.keyspace, v.name))
-		}
+	if len(ch.Columns) > 0 && len(pins.unpinned) > 0 {
+		return Pins{}, pins.unpinned[0].errRebinds(s)
 	}
 	return pins, err
 }
@@ -104,9 +101,10 @@ func viewsInBoth(a, b *schema.Catalog) (views []viewName) {
 	return views
 }
 
-func (v viewName) errRebinds() error {
-	return wire.Errorf(wire.CodeInvalid, "this change would make view %s.%s read other columns: "+
-		"name its tables and columns with CREATE OR REPLACE VIEW, or drop the view first", v.keyspace, v.name).WithState("2BP01")
+func (v viewName) errRebinds(s *plan.Schema) error {
+	return wire.Errorf(wire.CodeInvalid, "this change would make view %s read other columns: "+
+		"name its tables and columns with CREATE OR REPLACE VIEW, or drop the view first",
+		s.Catalog.NameOf(v.keyspace, v.name)).WithState("2BP01")
 }
 
 // maxPinRounds bounds how often one view is rewritten. Binding stops at an ambiguous name, so each takes a round.
@@ -142,7 +140,7 @@ func (v viewName) pin(before, after *plan.Schema) (string, error) {
 		definition = next
 	}
 	if silent {
-		return "", v.errRebinds()
+		return "", v.errRebinds(before)
 	}
 	return original, nil
 }

@@ -5,14 +5,16 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// review gives the statement's plan the warnings that the same writes would get in CQL.
+// review gives the statement the refusals and warnings that the same writes would get in CQL.
 func (w *Write) review(p *plan.Plan) {
 	for _, s := range []*RowStatement{w.Blind, w.Change} {
 		if s != nil && s.Plan != nil {
+			eval.Check(plan.CheckStreams(s.Plan.Writes()))
 			p.ReviewServed(s.Plan.Writes())
 		}
 	}

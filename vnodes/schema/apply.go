@@ -348,7 +348,8 @@ func (e *edit) keyspace() (*Keyspace, error) {
 // resolve finds a user type for types.Parse.
 func (k *Keyspace) resolve(keyspace, name string) (*types.Type, error) {
 	if keyspace != "" && keyspace != k.Name {
-		return nil, invalid("Statement on keyspace %s cannot refer to a user type in keyspace %s; user types can only be used in the keyspace they are defined in", k.Name, keyspace)
+		return nil, invalid("Statement on keyspace %s cannot refer to a user type in keyspace %s; user types can only be used in the keyspace they are defined in",
+			k.FullName(), keyspace)
 	}
 	t, ok := k.Types[name]
 	if !ok {

@@ -244,7 +244,7 @@ func (e *rolesEdit) followRename(ch *Change) {
 // checkEmpty refuses DROP SCHEMA … RESTRICT of a keyspace that holds something.
 func (e *edit) checkEmpty(k *Keyspace) error {
 	if e.ch.sql().IfEmpty && k.Tables.Len()+len(k.Types)+len(k.Enums)+len(k.Functions)+len(k.SQLViews) > 0 {
-		return invalid("Cannot drop schema %s because other objects depend on it: use DROP SCHEMA … CASCADE", k.Name)
+		return invalid("Cannot drop schema %s because other objects depend on it: use DROP SCHEMA … CASCADE", k.FullName())
 	}
 	return nil
 }

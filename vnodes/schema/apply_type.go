@@ -87,7 +87,7 @@ func (e *edit) createType() (Target, error) {
 		return Target{}, err
 	}
 	if name == "json" && k.hasJSON() {
-		return Target{}, invalid("Keyspace '%s' has json columns, so a user type cannot be called json", k.Name)
+		return Target{}, invalid("Keyspace '%s' has json columns, so a user type cannot be called json", k.FullName())
 	}
 	t := &types.Type{Kind: types.UDT, Keyspace: k.Name, Name: name}
 	if err := e.addFields(k, t); err != nil {
@@ -107,7 +107,8 @@ func (e *edit) addFields(k *Keyspace, t *types.Type) error {
 			if e.ch.Op == CreateType {
 				return about(d.Name, invalid("Duplicate field name '%s' in type '%s'", d.Name, t.Name))
 			}
-			return about(d.Name, invalid("Cannot add field %s to type %s.%s: a field with name %s already exists", d.Name, t.Keyspace, t.Name, d.Name))
+			return about(d.Name, invalid("Cannot add field %s to type %s.%s: a field with name %s already exists",
+				d.Name, e.next.KeyspaceName(t.Keyspace), t.Name, d.Name))
 		}
 		ft, err := k.parse(d.Name, d.Type)
 		switch {
@@ -139,7 +140,7 @@ func (e *edit) alterType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type %s.%s doesn't exist", e.ch.Keyspace, e.ch.Name))
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type %s.%s doesn't exist", e.next.KeyspaceName(e.ch.Keyspace), e.ch.Name))
 	}
 	t := *old
 	t.Fields, t.Elems = slices.Clone(old.Fields), slices.Clone(old.Elems)
@@ -186,12 +187,12 @@ func (e *edit) renameFields(t *types.Type) error {
 func (k *Keyspace) keysOf(udt string) (tables []string) {
 	for _, name := range k.Tables.Names() {
 		if slices.ContainsFunc(k.Tables.Get(name).PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
-			tables = append(tables, k.Name+"."+name)
+			tables = append(tables, k.FullName()+"."+name)
 		}
 	}
 	for _, v := range k.Views() {
 		if slices.ContainsFunc(v.PartitionKey, func(c *Column) bool { return references(c.Type, udt) }) {
-			tables = append(tables, k.Name+"."+v.Name)
+			tables = append(tables, k.FullName()+"."+v.Name)
 		}
 	}
 	return tables
@@ -222,21 +223,22 @@ func (e *edit) dropType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type '%s.%s' doesn't exist", e.ch.Keyspace, e.ch.Name))
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type '%s.%s' doesn't exist", e.next.KeyspaceName(e.ch.Keyspace), e.ch.Name))
 	}
 	if f := k.functionUsing(old.Name); f != nil {
-		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by functions %s.%s", k.Name, old.Name, k.Name, f.Name)
+		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by functions %s.%s",
+			k.FullName(), old.Name, k.FullName(), f.Name)
 	}
 	if users := k.typesUsing(old.Name); len(users) > 0 {
-		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by user types %s", k.Name, old.Name, strings.Join(users, ", "))
+		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by user types %s", k.FullName(), old.Name, strings.Join(users, ", "))
 	}
 	for _, name := range k.Tables.Names() {
 		if slices.ContainsFunc(k.Tables.Get(name).Columns, func(c *Column) bool { return references(c.Type, old.Name) }) {
-			return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by tables %s", k.Name, old.Name, name)
+			return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by tables %s", k.FullName(), old.Name, name)
 		}
 	}
 	delete(e.own(k).Types, old.Name)
-	return Target{"DROPPED", "TYPE", k.Name, old.Name, ""}, nil
+	return Target{"DROPPED", "TYPE", k.FullName(), old.Name, ""}, nil
 }
 
 func (k *Keyspace) typesUsing(udt string) (users []string) {

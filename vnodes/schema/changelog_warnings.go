@@ -6,11 +6,7 @@ import "fmt"
 func (c *Catalog) ConsumerWarning(ch *Change, next *Catalog) string {
 	was, existed := c.Table(ch.Keyspace, ch.Name)
 	t, exists := next.Table(ch.Keyspace, ch.Name)
-	switch {
-	case !exists:
-	case ch.Op == TruncateTable && t.HasItemStream():
-		return t.UnrecordedDeletion()
-	case t.expiresUnlogged() && (!existed || !was.expiresUnlogged()):
+	if exists && t.expiresUnlogged() && (!existed || !was.expiresUnlogged()) {
 		return fmt.Sprintf("The rows of %s expire by default_time_to_live, and an expiry has no event in the change "+
 			"log. A consumer that keeps a copy must delete values at the expires_at of their events.", t.FullName())
 	}

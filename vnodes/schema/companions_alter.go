@@ -148,8 +148,8 @@ func (p RollupPair) CheckTypes() error {
 
 func (p RollupPair) checkType(name string, of *types.Type) error {
 	if source, want := p.summaryNamed(name); source != nil && of.Kind != want.Kind {
-		return about(name, invalid("Column %s of %s.%s holds a summary of %s.%s, so its type must be %s, not %s",
-			name, p.Source.Keyspace, p.Source.CompanionName(), p.Source.Name, source.Name, want, of))
+		return about(name, invalid("Column %s of %s holds a summary of %s.%s, so its type must be %s, not %s",
+			name, p.Source.place.nameOf(p.Source.Keyspace, p.Source.CompanionName()), p.Source.Name, source.Name, want, of))
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func (e *edit) publishTables(step *DraftChange) error {
 	case staging == nil || staging.Draft == nil:
 		return errDraftAborted
 	case staging.Automatic() != k.Automatic(), !staging.placedLike(k) && !k.mayTakePlacement(staging):
-		return invalid("The replication of keyspace '%s' was altered concurrently", k.Name)
+		return invalid("The replication of %s was altered concurrently", k.Title())
 	}
 	replaces := e.ch.ID != [16]byte{}
 	if old := k.Tables.Get(e.ch.Name); replaces && old != nil && (old.ID != e.ch.ID || step.Epoch != 0 && old.Epoch != step.Epoch) {
@@ -169,7 +169,7 @@ func (e *edit) renameIndex(to string, constraint bool) error {
 		n.Views = slices.Replace(slices.Clone(t.Views), i, i+1, &renamed)
 		slices.SortFunc(n.Views, func(a, b *View) int { return strings.Compare(a.Name, b.Name) })
 	} else {
-		return dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", k.Name, from))
+		return dberr.With(dberr.UndefinedObject, missing("Index '%s.%s' doesn't exist", k.FullName(), from))
 	}
 	e.own(k).put(n)
 	return nil
@@ -187,7 +187,7 @@ func (e *edit) lockTables(d *Draft, tables []row.StorageID) error {
 	named := func(id row.StorageID) bool { return slices.Contains(tables, id) }
 	for _, other := range e.next.Keyspaces {
 		if o := other.Draft; o != nil && (slices.ContainsFunc(o.Locked, named) || slices.ContainsFunc(tables, o.reserves)) {
-			return invalid("A table of keyspace '%s' is locked by another transaction", k.Name)
+			return invalid("A table of %s is locked by another transaction", k.Title())
 		}
 	}
 	locking := *d

@@ -147,7 +147,7 @@ func (e *edit) createFunction() (Target, error) {
 	case len(f.Body) > MaxBody:
 		return Target{}, invalid("The body of '%s' has %d bytes, the limit is %d", f.Name, len(f.Body), MaxBody)
 	case old == nil && len(k.Functions) >= MaxFunctions:
-		return Target{}, invalid("Keyspace '%s' has %d functions and aggregates already, which is the limit", k.Name, MaxFunctions)
+		return Target{}, invalid("Keyspace '%s' has %d functions and aggregates already, which is the limit", k.FullName(), MaxFunctions)
 	case old == nil:
 		return e.putFunction(k, "CREATED", nil, &f), checkName(f.Kind(), f.Name, MaxTableName)
 	case e.ch.IfExists:
@@ -175,11 +175,12 @@ func (e *edit) dropFunction() (Target, error) {
 		return Target{}, nil
 	case f == nil:
 		return Target{}, named.Undefined(
-			missing("%s '%s.%s' doesn't exist", named.Kind(), k.Name, named.Signature()))
+			missing("%s '%s.%s' doesn't exist", named.Kind(), k.FullName(), named.Signature()))
 	}
 	for _, a := range k.Functions {
 		if a.Aggregate && !f.Aggregate && slices.Contains(k.Parts(a), f) {
-			return Target{}, invalid("Function '%s.%s' is still referenced by aggregate %s.%s", k.Name, f.Signature(), k.Name, a.Name)
+			return Target{}, invalid("Function '%s.%s' is still referenced by aggregate %s.%s",
+				k.FullName(), f.Signature(), k.FullName(), a.Name)
 		}
 	}
 	return e.putFunction(k, "DROPPED", f, nil), nil

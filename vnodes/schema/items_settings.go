@@ -35,8 +35,8 @@ func (t *Table) HasItemStream() bool {
 	return t.Log != nil && len(streams) > 0 && streams[len(streams)-1].Ended == 0
 }
 
-// CheckProtection refuses to drop or truncate an item table with deletion protection. The proposer checks this, so the
-// state machine stays that of earlier releases.
+// CheckProtection refuses to drop or truncate an item table with deletion protection, and to truncate one that has a
+// stream. The proposer checks this, so the state machine stays that of earlier releases.
 func (c *Catalog) CheckProtection(ch *Change) error {
 	k := c.Keyspaces[ch.Keyspace]
 	if k == nil || k.Name != ItemKeyspace || !slices.Contains([]Op{DropKeyspace, DropTable, TruncateTable}, ch.Op) {
@@ -52,11 +52,14 @@ func (c *Catalog) CheckProtection(ch *Change) error {
 				"DynamoDB's UpdateTable first", k.Name, name)
 		}
 	}
+	if t := k.Tables.Get(ch.Name); ch.Op == TruncateTable && t != nil && t.HasItemStream() {
+		return invalid("%s", t.UnrecordedDeletion())
+	}
 	return nil
 }
 
-// UnrecordedDeletion is the warning for a statement that deletes items without records in their stream.
+// UnrecordedDeletion is the refusal of a statement that would delete items without records in their stream.
 func (t *Table) UnrecordedDeletion() string {
-	return fmt.Sprintf("The DynamoDB stream of %s gets no records of this deletion, so its consumers keep the items. "+
-		"For a record of each item, use DELETE … RETURNING %s", t.FullName(), t.PartitionKey[0].Name)
+	return fmt.Sprintf("The DynamoDB stream of %s would get no records of this deletion, so its consumers would keep the "+
+		"items. Use DELETE … RETURNING %s, which records each item, or disable the stream first", t.FullName(), t.PartitionKey[0].Name)
 }

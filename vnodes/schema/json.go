@@ -34,7 +34,7 @@ func (e *edit) checkJSON(k *Keyspace, column string, t *types.Type) error {
 	case t.Kind != types.JSON:
 		return errNestedJSON(column)
 	case k.Types["json"] != nil:
-		return invalid("Keyspace '%s' has a user type called json, so its tables cannot have columns of the built-in type", k.Name)
+		return invalid("Keyspace '%s' has a user type called json, so its tables cannot have columns of the built-in type", k.FullName())
 	case e.ch.More.SQL == nil:
 		return k.unknownType("json")
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,10 +42,38 @@ func (c *Catalog) TablesNamed(names []string) (tables []*Table, err error) {
 // copy of a table that is to be restored elsewhere, is ignored.
 func (p Place) nameOf(keyspace, table string) dbname.Table {
 	name := dbname.Table{Database: p.Database, Schema: p.Schema, Name: table}
-	if p.Database == "" || name.Keyspace() != keyspace || dbname.IsTemporary(keyspace) {
+	switch {
+	case dbname.IsTemporary(keyspace):
+		return dbname.Table{Schema: dbname.Temporary, Name: table}
+	case p.Database == "" || name.Keyspace() != keyspace:
 		return dbname.Table{Schema: keyspace, Name: table}
 	}
 	return name
+}
+
+// FullName returns the keyspace's name for messages: DATABASE.SCHEMA in a database, and pg_temp for temporary tables.
+func (k *Keyspace) FullName() string {
+	name := k.NameOf("")
+	if name.Database == "" {
+		return name.Schema
+	}
+	return dbname.Table{Schema: name.Database, Name: name.Schema}.String()
+}
+
+// KeyspaceName is Keyspace.FullName for a keyspace that need not exist.
+func (c *Catalog) KeyspaceName(keyspace string) string {
+	if k := c.Keyspaces[keyspace]; k != nil {
+		return k.FullName()
+	}
+	return keyspace
+}
+
+// Title returns the keyspace as a sentence names it: "keyspace app", or "schema shop.sales".
+func (k *Keyspace) Title() string {
+	if k.FullName() == k.Name {
+		return "keyspace " + k.Name
+	}
+	return "schema " + k.FullName()
 }
 
 // FullName returns the table's name for people, which every command and route accepts.
@@ -62,7 +91,7 @@ func (c *Catalog) NameOf(keyspace, table string) dbname.Table {
 	if k := c.Keyspaces[keyspace]; k != nil {
 		return k.NameOf(table)
 	}
-	return dbname.Table{Schema: keyspace, Name: table}
+	return Place{}.nameOf(keyspace, table)
 }
 
 // FullName turns a stored name, KEYSPACE.TABLE, into the name for people. It returns any other name unchanged.
@@ -118,4 +147,28 @@ func (n FullNames) Join(stored []string, separator string) string {
 		names[i] = n.Of(name)
 	}
 	return strings.Join(names, separator)
+}
+
+// resourceKind matches the start of ResourceText, up to the keyspace.
+var resourceKind = regexp.MustCompile(`^<(sequence of|all \w+ in|\w+) `)
+
+// ResourceName names a resource in a message. Outside databases, it keeps Cassandra's text.
+func (c *Catalog) ResourceName(resource string) string {
+	root, path, _ := strings.Cut(resource, "/")
+	keyspace, _, _ := strings.Cut(path, "/")
+	text, k := ResourceText(resource), c.Keyspaces[keyspace]
+	if root == "roles" || k == nil || k.FullName() == k.Name {
+		return text
+	}
+	kind := resourceKind.FindString(text)
+	rest := strings.TrimPrefix(text, kind+keyspace)
+	switch kind {
+	case "<table ":
+		return kind + k.NameOf(rest[1:len(rest)-1]).String() + ">"
+	case "<database ":
+		return kind + k.Place.Database + ">"
+	case "<keyspace ":
+		kind = "<schema "
+	}
+	return kind + k.FullName() + rest
 }

@@ -127,8 +127,8 @@ func (e *edit) setProperties() (Target, error) {
 		size += overhead + len(key.Name) + len(key.Part) + len(text)
 	}
 	if size > MaxPropertyBytes {
-		return Target{}, invalid("The comments in keyspace %s, other than those of tables and their columns, "+
-			"may have at most %d KiB together", k.Name, MaxPropertyBytes>>10)
+		return Target{}, invalid("The comments in %s, other than those of tables and their columns, "+
+			"may have at most %d KiB together", k.Title(), MaxPropertyBytes>>10)
 	}
 	e.own(k).Properties = next
 	return Target{"UPDATED", "KEYSPACE", k.Name, "", ""}, nil

@@ -83,7 +83,7 @@ func indexExists(name string) error {
 }
 
 func (k *Keyspace) unknownType(name string) error {
-	return dberr.Detail{Reason: dberr.UndefinedType, Name: name}.Attach(invalid("Unknown type %s.%s", k.Name, name))
+	return dberr.Detail{Reason: dberr.UndefinedType, Name: name}.Attach(invalid("Unknown type %s.%s", k.FullName(), name))
 }
 
 // ColumnKind says which part of the row a column is. Only append to this list: it is stored.

@@ -44,16 +44,16 @@ func (e *edit) createSQLView() (Target, error) {
 	}
 	switch old := k.SQLViews[name]; {
 	case k.Tables.Get(name) != nil || k.View(name) != nil:
-		return Target{}, invalid("%s.%s is a table or a materialized view", k.Name, name)
+		return Target{}, invalid("%s is a table or a materialized view", k.NameOf(name))
 	case old != "" && e.ch.IfExists:
 		return Target{}, nil
 	case old != "" && !e.ch.More.Replace:
-		return Target{}, &Error{Kind: ErrExists, Msg: "View " + k.Name + "." + name + " already exists", Keyspace: k.Name, Table: name}
+		return Target{}, &Error{Kind: ErrExists, Msg: "View " + k.NameOf(name).String() + " already exists", Keyspace: k.Name, Table: name}
 	case definition == "" || len(definition) > MaxDefinitionBytes:
 		return Target{}, invalid("The query of a view may have at most %d bytes, "+
 			"but this one has %d", MaxDefinitionBytes, len(definition))
 	case old == "" && len(k.SQLViews) >= MaxSQLViews:
-		return Target{}, invalid("Keyspace %s has %d views already, which is the limit", k.Name, MaxSQLViews)
+		return Target{}, invalid("The %s has %d views already, which is the limit", k.Title(), MaxSQLViews)
 	}
 	e.ownSQLViews(k)[name] = definition
 	return Target{"UPDATED", "KEYSPACE", k.Name, "", ""}, nil // drivers know no such object

@@ -18,7 +18,8 @@ import (
 const dynamoDBPort = 8000
 
 // dynamoDB takes a table of DynamoDB's API through writes, a transaction, a new index, an expiry and its stream, on the
-// cluster as the script has left it. Halfway a node restarts, or the table is truncated, or backed up and restored.
+// cluster as the script has left it. Halfway a node restarts, or TRUNCATE is refused, or the table is backed up and
+// restored.
 func (r *productRun) dynamoDB(s productStep) stepOutcome {
 	r.withdrawWish()
 	r.settle()
@@ -32,21 +33,16 @@ func (r *productRun) dynamoDB(s productStep) stepOutcome {
 		`"AttributeDefinitions":[{"AttributeName":"id","AttributeType":"N"},{"AttributeName":"city","AttributeType":"S"}],`+
 		`"StreamSpecification":{"StreamEnabled":true,"StreamViewType":"NEW_AND_OLD_IMAGES"},"Tags":[{"Key":"team","Value":"red"}]`, "city")
 	send("UpdateTimeToLive", `"TimeToLiveSpecification":{"AttributeName":"until","Enabled":true}`)
-	fill := func() {
-		for id := 1; id <= 6; id++ {
-			send("PutItem", `"Item":{"id":{"N":"%d"},"city":{"S":"c%d"},"n":{"N":"0"},"raw":{"BS":["AP8="]}}`, id, id%2)
-		}
-		send("DeleteItem", `"Key":{"id":{"N":"5"}}`)
+	for id := 1; id <= 6; id++ {
+		send("PutItem", `"Item":{"id":{"N":"%d"},"city":{"S":"c%d"},"n":{"N":"0"},"raw":{"BS":["AP8="]}}`, id, id%2)
 	}
-	fill()
+	send("DeleteItem", `"Key":{"id":{"N":"5"}}`)
 	switch s.text("then") {
 	case "restart":
 		r.reboot(via)
 		r.awaitContact()
 	case "truncate":
-		r.sleep(3 * time.Second) // readers don't get a write that is published only after its TRUNCATE
-		r.ddl(model.Accept, "TRUNCATE "+storedItems)
-		fill()
+		r.ddl(model.Refuse, "TRUNCATE "+storedItems) // the stream would get no records of it
 	case "restore":
 		r.restoreItems(via)
 	}
@@ -149,12 +145,7 @@ func (r *productRun) checkItemStream(via int, then string) {
 			return iterator
 		})
 	}
-	want := map[string]string{"1": "M1 ", "2": "M2 ", "3": "M3 R3Service "}
-	for range map[string]int{"nothing": 1, "restart": 1, "restore": 1, "truncate": 2}[then] {
-		for id, filled := range map[string]string{"1": "I ", "2": "I ", "3": "I ", "4": "I ", "5": "I R5 ", "6": "I "} {
-			want[id] = filled + want[id]
-		}
-	}
+	want := map[string]string{"1": "I M1 ", "2": "I M2 ", "3": "I M3 R3Service ", "4": "I ", "5": "I R5 ", "6": "I "}
 	if then == "restore" {
 		want["5"] = "R "
 	}

@@ -2,12 +2,10 @@ package exec
 
 import (
 	"context"
-	"regexp"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -30,7 +28,7 @@ func (x *Executor) Allow(role string, p *plan.Plan) error {
 		switch n := &p.Needs[i]; {
 		case meets(catalog.Roles, me, n):
 		case n.As != "":
-			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], resourceText(catalog, n.On))
+			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], catalog.ResourceName(n.On[0]))
 		default:
 			return refusal(catalog, me, n.May, n.On)
 		}
@@ -62,31 +60,7 @@ func lacks(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, on 
 		return err
 	}
 	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents",
-		me.Name, strings.Join(p.Names(), " or "), resourceText(catalog, on))
-}
-
-// resourceKind matches the start of Resource.String, up to the keyspace.
-var resourceKind = regexp.MustCompile(`^<(sequence of|all \w+ in|\w+) `)
-
-// resourceText names a resource in an error. Outside databases, it keeps Cassandra's text.
-func resourceText(catalog *schema.Catalog, on schema.Resource) string {
-	root, path, _ := strings.Cut(on[0], "/")
-	keyspace, _, _ := strings.Cut(path, "/")
-	text := on.String()
-	if root == "roles" || !catalog.HasPrivileges(keyspace) {
-		return text
-	}
-	kind, place := resourceKind.FindString(text), catalog.Keyspaces[keyspace].Place
-	rest := strings.TrimPrefix(text, kind+keyspace)
-	switch kind {
-	case "<table ":
-		return kind + catalog.NameOf(keyspace, rest[1:len(rest)-1]).String() + ">"
-	case "<database ":
-		return kind + place.Database + ">"
-	case "<keyspace ":
-		kind = "<schema "
-	}
-	return kind + dbname.Table{Schema: place.Database, Name: place.Schema}.String() + rest
+		me.Name, strings.Join(p.Names(), " or "), catalog.ResourceName(on[0]))
 }
 
 // asker is who runs a statement on roles.

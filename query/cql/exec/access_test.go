@@ -26,7 +26,7 @@ func TestErrorsNameResourcesForPeople(t *testing.T) {
 		"<keyspace app>":             schema.KeyspaceResource("app"),
 		"<all keyspaces>":            schema.KeyspaceResource(""),
 	} {
-		if got := resourceText(catalog, on); got != want {
+		if got := catalog.ResourceName(on[0]); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

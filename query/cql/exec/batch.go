@@ -221,7 +221,7 @@ func (r *request) checkBatch(kind cql.BatchKind, writes []coordinator.Write) ([]
 	for i := range writes {
 		size += writes[i].Mutation.Size()
 		if t := writes[i].Table; !slices.Contains(seen, t.Storage) {
-			seen, tables = append(seen, t.Storage), append(tables, t.Keyspace+"."+t.Name)
+			seen, tables = append(seen, t.Storage), append(tables, t.FullName())
 		}
 	}
 	if size > plan.MaxBatchSize {

@@ -267,6 +267,7 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	if o.functions(ks, kind, n.Name); o.count > 0 {
 		return nil
 	}
+	name = ks.FullName()
 	switch kind {
 	case "table":
 		return plan.At(n, "Table '%s' not found in keyspace '%s'", n.Name, name)

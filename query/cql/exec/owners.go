@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -42,24 +41,17 @@ func (x *Executor) recordCreator(ch *schema.Change, role string) {
 	}
 }
 
-// checkOwned refuses to drop a role that owns something, if the session is in a database. Elsewhere it warns.
+// checkOwned refuses to drop a role that owns something.
 func (r *roleRequest) checkOwned(name string) error {
 	role, ok := r.x.Catalog().Roles.Role(name)
 	if !ok {
 		return nil
 	}
 	for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
-		if role.Granted[resource]&schema.Owns == 0 {
-			continue
-		}
-		owned := schema.ResourceText(resource)
-		if r.inDatabase {
+		if role.Granted[resource]&schema.Owns != 0 {
 			return wire.Errorf(wire.CodeInvalid, "role %s cannot be dropped because it owns %s: drop that, or use "+
-				"ALTER … OWNER TO", name, owned).WithState(sqlstate.DependentObjects)
+				"ALTER … OWNER TO", name, r.x.Catalog().ResourceName(resource)).WithState(sqlstate.DependentObjects)
 		}
-		r.warnings = append(r.warnings,
-			fmt.Sprintf("The objects of role %s, such as %s, have no owner now", name, owned))
-		break
 	}
 	return nil
 }
@@ -76,7 +68,7 @@ func refusal(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, o
 		return refused("permission denied for schema %s: role %s has no USAGE privilege",
 			catalog.Keyspaces[keyspace].SchemaName(), me.Name)
 	case p&schema.Owns != 0:
-		return refused("User %s must be the owner of %s", me.Name, resourceText(catalog, on))
+		return refused("User %s must be the owner of %s", me.Name, catalog.ResourceName(on[0]))
 	case catalog.HasPrivileges(keyspace), p&^schema.CQLPermissions == 0:
 	case p == schema.MayReference:
 		p = schema.MayAlter

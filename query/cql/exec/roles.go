@@ -226,7 +226,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 		}
 	}
 	if !ok {
-		return invalid(text, resourceText(r.x.Catalog(), on))
+		return invalid(text, r.x.Catalog().ResourceName(on[0]))
 	}
 	return nil
 }
@@ -260,7 +260,8 @@ func (r *roleRequest) grant(st *cql.Grant, p *plan.Access) (*Result, error) {
 		}
 	}
 	if idle != 0 {
-		r.warnings = append(r.warnings, "Role '"+role.Name+"' was "+how+" granted "+strings.Join(idle.Names(), ", ")+" on "+p.On.String())
+		r.warnings = append(r.warnings, "Role '"+role.Name+"' was "+how+" granted "+strings.Join(idle.Names(), ", ")+" on "+
+			r.x.Catalog().ResourceName(p.On[0]))
 	}
 	return r.changeGrant(role.Name, p, st.Revoke)
 }
@@ -272,9 +273,8 @@ func (r *roleRequest) changeGrant(role string, p *plan.Access, revoke bool) (*Re
 	if revoke {
 		ch.Op = schema.Revoke
 	}
-	if owner := r.x.Catalog().Roles.Deciding(p.On); owner[0] != p.On[0] {
-		r.warnings = append(r.warnings, "This has no effect, because "+p.On.String()+" has the permissions of "+owner.String()+
-			". Grant or revoke them there")
+	if err := checkCompanionGrant(r.x.Catalog(), role, p, revoke); err != nil {
+		return nil, err
 	}
 	for _, rollups := range r.x.Catalog().Roles.RollupsOf(p.On) {
 		if held := r.x.Catalog().Roles.GrantedTo(role, rollups); revoke && held.Without(p.Permissions) != held {
@@ -287,6 +287,18 @@ func (r *roleRequest) changeGrant(role string, p *plan.Access, revoke bool) (*Re
 		}
 	}
 	return r.changeRoles(ch)
+}
+
+// checkCompanionGrant refuses a GRANT or a REVOKE on a table that has the permissions of its owner, unless the role's
+// grant on the owner already has that effect.
+func checkCompanionGrant(catalog *schema.Catalog, role string, p *plan.Access, revoke bool) error {
+	owner := catalog.Roles.Deciding(p.On)
+	held := catalog.Roles.GrantedTo(role, owner[0])
+	if owner[0] == p.On[0] || revoke && held.Without(p.Permissions) == held || !revoke && held&p.Permissions == p.Permissions {
+		return nil
+	}
+	return invalid("This would have no effect, because %s has the permissions of %s: grant or revoke them there",
+		catalog.ResourceName(p.On[0]), catalog.ResourceName(owner[0]))
 }
 
 // split gives the permissions of a set one by one.

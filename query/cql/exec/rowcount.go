@@ -1,7 +1,7 @@
 package exec
 
 import (
-	"fmt"
+	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
@@ -34,11 +34,10 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 		switch {
 		case r.ctx.Err() != nil:
 			return nil, r.ctx.Err()
-		case err != nil: // a write may succeed where a read does not
-			r.warnings = append(r.warnings, fmt.Sprintf("The row count is that of the keys, because the rows could not be read: %v", err))
-		default:
-			rows = live
+		case err != nil:
+			return nil, uncounted(w, err)
 		}
+		rows = live
 	}
 	if w.Table.Transactional() {
 		var missing int64
@@ -54,6 +53,16 @@ func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Re
 		Kind: ResultRows, Columns: []plan.ColumnSpec{{Name: "rows", Type: types.BigintType}},
 		Rows: types.AppendElement(nil, types.AppendInt64(nil, rows)), RowCount: 1,
 	}, nil
+}
+
+// uncounted adds to the error of a DELETE's read how to delete without that read.
+func uncounted(w *plan.Write, err error) error {
+	e := *WireError(ClientError(err))
+	e.Message = strings.TrimSuffix(e.Message, ".") + ". Nothing was deleted, because the rows could not be counted"
+	if !w.Table.Transactional() && !w.Counter {
+		e.Message += ". To delete without a row count, put the statement between BEGIN BATCH and APPLY BATCH"
+	}
+	return &e
 }
 
 // mayLookUp reports whether a role may learn which keys of a table exist.

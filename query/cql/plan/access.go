@@ -127,7 +127,7 @@ func (c *compiler) changedKeyspace(n cql.Name) string {
 // in is the keyspace that a name is in.
 func (c *compiler) in(n cql.Name) string {
 	if n.Keyspace != "" {
-		return n.Keyspace
+		return c.schema.written(n.Keyspace)
 	}
 	return c.keyspace
 }

@@ -162,6 +162,11 @@ func (c *compiler) named(ch *Change, n cql.Name) error {
 	if ch.Keyspace == "" {
 		return refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
+	if c.schema.Written && !ch.IfExists {
+		if err := c.schema.CheckSchema("", n.Keyspace); err != nil {
+			return refuse(dberr.UndefinedKeyspace, n, "%v", err)
+		}
+	}
 	return nil
 }
 

@@ -83,7 +83,9 @@ const maxListed = 12
 func (c *compiler) nearColumn(name string) string {
 	var list []string
 	for _, col := range c.table.Columns {
-		list = append(list, col.Name)
+		if !col.Hidden {
+			list = append(list, col.Name)
+		}
 	}
 	if near := meant(name, list); near != "" {
 		return near

@@ -196,6 +196,9 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	if p.Written {
 		p.reviewWrites()
 		p.reviewCounts()
+		if err := CheckStreams(p.Writes()); err != nil {
+			return nil, err
+		}
 	}
 	return p, nil
 }
@@ -316,6 +319,11 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 		return nil, refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
 	k, ok := c.schema.Keyspace(ks)
+	if !ok && c.schema.Written {
+		if err := c.schema.CheckSchema("", n.Keyspace); err != nil {
+			return nil, refuse(dberr.UndefinedTable, n, "%v", err)
+		}
+	}
 	if !ok {
 		return nil, refuse(dberr.UndefinedTable, n, "keyspace %s does not exist%s", ks, c.nearKeyspace(ks))
 	}

@@ -122,6 +122,10 @@ func (c *compiler) alterRules(ch *Change, st *cql.AlterTable) (err error) {
 	ch.IfColumn, ch.More.SetMask, ch.More.SetChecks = st.AlterIfExists, st.DropMask || d.Mask != nil, st.DropChecks || d.Checks != nil
 	r := schema.ColumnRules{Column: d.Name.Name}
 	if t, ok := c.schema.Catalog.Table(ch.Keyspace, ch.Name); ok {
+		if d.Checks != nil && c.schema.Written && dialect.Constraints.On(t) {
+			return at(d.Name.Pos, "ALTER … CHECK would not check the existing rows of %s: write ADD CHECK (…), or "+
+				"ALTER %s SET NOT NULL", t.FullName(), schema.QuoteSQL(r.Column))
+		}
 		if col, ok := t.Column(r.Column); ok {
 			r.Type = col.Type.String()
 			r.Rules, err = c.rules(d, col.Type)

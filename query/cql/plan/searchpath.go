@@ -1,10 +1,13 @@
 package plan
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // KeyspaceOf returns the keyspace that the session means by a schema, which may be "", and its database, which may be too.
@@ -18,6 +21,29 @@ func (s *Schema) KeyspaceOf(database, schema string) (string, error) {
 		return dbname.Keyspace(database, schema), nil
 	}
 	return "", sqlstate.Errorf("3D000", "database %s does not exist", database)
+}
+
+// CheckSchema returns an error if a name's schema, in its database or else the session's, is missing from a database.
+// Later errors could name only the keyspace that would store the schema.
+func (s *Schema) CheckSchema(database, schema string) error {
+	keyspace, err := s.KeyspaceOf(database, schema)
+	if _, exists := s.Keyspace(keyspace); err != nil || exists || keyspace == schema || schema == dbname.Temporary {
+		return err
+	}
+	database = cmp.Or(database, s.Settings.OwnDatabase())
+	var others []string
+	for _, k := range s.Catalog.Keyspaces {
+		if k.Place.Database == database && !dbname.IsTemporary(k.Name) {
+			others = append(others, k.SchemaName())
+		}
+	}
+	hint := meant(schema, others)
+	if k := s.Catalog.Keyspaces[schema]; k != nil {
+		name := k.NameOf("TABLE")
+		hint = fmt.Sprintf("; for a table of %s, write %s.%s.TABLE", k.Title(),
+			types.QuoteName(cmp.Or(name.Database, dbname.Default)), types.QuoteName(name.Schema))
+	}
+	return fmt.Errorf("schema %s does not exist in database %s%s", schema, database, hint)
 }
 
 // SchemaName returns what the session calls a keyspace.

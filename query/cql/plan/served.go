@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 	"github.com/nodedb/nodedb/vnodes/types/jsontree"
@@ -11,23 +12,31 @@ import (
 
 // This file is about a client's statements on the tables that the APIs of S3 and DynamoDB serve.
 
-// ReviewServed adds a warning for each of a client's writes that bypasses a promise of those APIs.
+// ReviewServed adds a warning for each of a client's writes that edits the records of an S3 bucket.
 func (p *Plan) ReviewServed(writes []*Write) {
 	for _, w := range writes {
-		t := w.Table
-		severalRows := len(t.Clustering) > 0 && (w.Remove == RemovePartition || w.Remove == RemoveRange)
-		switch {
-		case w.changesObjects():
+		if w.changesObjects() {
 			p.Warn(WarnAlways, fmt.Sprintf("Table %s stores the objects of an S3 bucket. This write bypasses the S3 port, so it "+
 				"can make an object unreadable, or leave data that is never freed. Use PutObject, CopyObject or "+
-				"DeleteObjects", t.FullName()))
-		case severalRows && t.HasItemStream():
-			p.Warn(WarnAlways, t.UnrecordedDeletion())
-		case w.maySetTTL() && t.HasItemStream():
-			p.Warn(WarnAlways, fmt.Sprintf("The DynamoDB stream of %s gets no record when this TTL expires. For such records, "+
-				"use an attribute and UpdateTimeToLive", t.FullName()))
+				"DeleteObjects", w.Table.FullName()))
 		}
 	}
+}
+
+// CheckStreams refuses a client's write that would remove items without records in their DynamoDB stream.
+func CheckStreams(writes []*Write) error {
+	for _, w := range writes {
+		t := w.Table
+		switch {
+		case !t.HasItemStream():
+		case len(t.Clustering) > 0 && (w.Remove == RemovePartition || w.Remove == RemoveRange):
+			return wire.Errorf(wire.CodeInvalid, "%s", t.UnrecordedDeletion())
+		case w.maySetTTL():
+			return wire.Errorf(wire.CodeInvalid, "The DynamoDB stream of %s would get no record when this TTL expires. "+
+				"Use an attribute and UpdateTimeToLive, or disable the stream first", t.FullName())
+		}
+	}
+	return nil
 }
 
 func (w *Write) maySetTTL() bool {

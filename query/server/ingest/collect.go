@@ -124,8 +124,8 @@ func (t *Table) open() (err error) {
 		return err
 	}
 	if points := summarisedBy(w.service.exec.Catalog(), w.target.Keyspace, t.name); points != nil {
-		return invalid("the table %s.%s is reserved for the rollups of %s ('keep_rollup'), so it takes no points: "+
-			"rename the measurement", points.Keyspace, t.name, points.Name)
+		return invalid("the table %s is reserved for the rollups of %s ('keep_rollup'), so it takes no points: "+
+			"rename the measurement", w.service.exec.Catalog().NameOf(points.Keyspace, t.name), points.Name)
 	}
 	t.layout = newLayout(w.target.Unit)
 	options := &schema.Series{Unit: t.layout.tick, Window: schema.MaxAhead, Oldest: math.MinInt64}

@@ -310,7 +310,7 @@ func (ch columnChange) rename(to string) error {
 // renameTable needs what dropping the table and creating another would need.
 func (s *script) renameTable(t *schema.Table, to string) error {
 	if k := s.schema.Catalog.Keyspaces[t.Keyspace]; k.Tables.Get(to) != nil || k.SQLViews[to] != "" || k.View(to) != nil {
-		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
+		return s.errTaken(t.Keyspace, to)
 	}
 	if err := s.need(t, schema.MayDrop); err != nil {
 		return err
@@ -357,7 +357,7 @@ func (s *script) replaceViews(changes []schema.Change) error {
 
 func (s *script) renameView(k *schema.Keyspace, from, to string) error {
 	if isTaken(k, to) {
-		return s.errorf(sqlstate.DuplicateTable, relationExists, k.Name, to)
+		return s.errTaken(k.Name, to)
 	}
 	before, create := s.schema, schema.Change{Op: schema.CreateSQLView, Keyspace: k.Name, Name: to}
 	create.Options = map[string]string{schema.DefinitionOption: k.SQLViews[from]}

@@ -79,7 +79,7 @@ func (d dropper) dropMaterializedViews(t *schema.Table) error {
 		if !d.cascade {
 			return s.errorf(dependentObjects, "materialized view %s depends on table %s: drop it first, or use CASCADE", v.Name, t.Name)
 		}
-		s.remark("drop cascades to materialized view %s.%s", t.Keyspace, v.Name)
+		s.remark("drop cascades to materialized view %s", s.schema.Catalog.NameOf(t.Keyspace, v.Name))
 		if err := s.addCQL(&cql.DropView{View: cql.Name{Keyspace: t.Keyspace, Name: v.Name}}); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (d dropper) dropMaterializedViews(t *schema.Table) error {
 
 func (s *script) dropView(keyspace, name string) error {
 	if _, ok := s.schema.Catalog.Table(keyspace, name); ok {
-		return s.errorf(sqlstate.WrongObjectType, "%s.%s is a table, not a view", keyspace, name)
+		return s.errorf(sqlstate.WrongObjectType, "%s is a table, not a view", s.schema.Catalog.NameOf(keyspace, name))
 	}
 	if s.schema.Catalog.SQLView(keyspace, name) == "" {
 		return s.missing(s.If, sqlstate.UndefinedTable, "view "+name)
@@ -155,10 +155,10 @@ func (d dropper) dropBrokenViews(before *plan.Schema) error {
 	}
 	if len(broken) > 0 && !d.cascade {
 		return d.script.errorf(dependentObjects, "view %s depends on what would be dropped: drop it first, or use CASCADE",
-			strings.Join(broken[0][:], "."))
+			before.Catalog.NameOf(broken[0][0], broken[0][1]))
 	}
 	for _, view := range broken {
-		d.script.remark("drop cascades to view %s.%s", view[0], view[1])
+		d.script.remark("drop cascades to view %s", before.Catalog.NameOf(view[0], view[1]))
 		if err := d.script.add(d.cascaded(view[0], dropViewPlan(view[0], view[1]))); err != nil {
 			return err
 		}
@@ -294,6 +294,10 @@ func (d dropper) dropIndex(keyspace, name string) error {
 			}
 			d.noteKeptLinks(t, x)
 			return d.script.addCQL(&cql.DropIndex{Index: cql.Name{Keyspace: keyspace, Name: name}, IfExists: true})
+		}
+		if t := keyNamed(k, name); t != nil && !d.script.If {
+			return d.script.errorf(dependentObjects, "cannot drop index %s, because it is the primary key of table %s",
+				name, t.FullName())
 		}
 	}
 	return d.script.missing(d.script.If, sqlstate.UndefinedObject, "index "+name)

@@ -34,7 +34,7 @@ func (n newIndex) create() error {
 	}
 	switch _, same := s.keyspaceOf(t).Index(x.Name); {
 	case same != nil && n.constraint:
-		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, x.Name)
+		return s.errTaken(t.Keyspace, x.Name)
 	case same != nil:
 		return s.exists(sqlstate.DuplicateTable, "index", t.Keyspace, x.Name)
 	case isShaped(x, s.keyspaceOf(t), t.Columns), !n.constraint && n.needsShape():
@@ -263,7 +263,7 @@ func (s *script) renameIndex(t *schema.Table, from, to string) error {
 // nameIndex renames an index, or makes it the constraint with a name.
 func (s *script) nameIndex(t *schema.Table, from, to string, constraint bool) error {
 	if isTaken(s.keyspaceOf(t), to) && (!constraint || to != from) {
-		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, to)
+		return s.errTaken(t.Keyspace, to)
 	}
 	if !schema.IsPlainName(to) && !dialect.QuotedNames.On(t) || len(to) > schema.MaxTableName {
 		return s.errorf("42602", "the name of an index may have only letters, digits and underscores")

@@ -116,8 +116,8 @@ func (g privileges) onRelation(k *schema.Keyspace, name string) error {
 	case s.Grant.On == "sequence":
 		return s.missing(false, sqlstate.UndefinedTable, "sequence "+name)
 	case k.View(name) != nil:
-		s.notice("materialized view %s has the privileges of its table", name)
-		return nil
+		return s.errorf(sqlstate.WrongObjectType, "materialized view %s has the privileges of table %s: grant or "+
+			"revoke them there", name, k.View(name).Base.FullName())
 	case k.SQLViews[name] == "":
 		if _, err := s.table(k.Name, name, false); err != nil {
 			return err
@@ -138,7 +138,8 @@ func (g privileges) on(on schema.Resource, applicable schema.Permissions) error 
 		if name == "all" {
 			p = applicable
 		} else if !known || p&^applicable != 0 {
-			return s.errorf(invalidGrant, "there is no privilege %s on %s", strings.ToUpper(name), on)
+			return s.errorf(invalidGrant, "there is no privilege %s on %s", strings.ToUpper(name),
+				s.schema.Catalog.ResourceName(on[0]))
 		}
 		named |= p
 	}

@@ -179,6 +179,9 @@ func grantCreate(keyspace string) cql.Grant {
 }
 
 func (g *grants) onSchemas() error {
+	if err := g.script.eachName(func(_, _ string) error { return nil }); err != nil { // it finds a missing schema
+		return err
+	}
 	for _, privilege := range g.privileges {
 		implicit := privilege == "usage" && g.on == "schema" || privilege == "connect" && g.on == "database"
 		switch {

@@ -26,8 +26,6 @@ const (
 	MaxSteps = 1024
 	// undoTimeout bounds the undoing of a failed script, which goes on after the client has left.
 	undoTimeout = 30 * time.Second
-
-	relationExists = "relation %s.%s already exists"
 )
 
 // script is one run of a statement.
@@ -319,7 +317,10 @@ func unplaced(err error) error {
 
 // exists is the answer to creating what is there: a notice with IF NOT EXISTS, and otherwise an error.
 func (s *script) exists(state, what, keyspace, name string) error {
-	shown := strings.TrimSuffix(keyspace+"."+name, ".")
+	shown := keyspace
+	if name != "" {
+		shown = s.schema.Catalog.NameOf(keyspace, name).String()
+	}
 	if s.If {
 		s.remark("%s %s already exists, skipping", what, shown)
 		return nil
@@ -327,6 +328,11 @@ func (s *script) exists(state, what, keyspace, name string) error {
 	e := s.errorf(state, "%s %s already exists", what, shown)
 	e.Code, e.Keyspace, e.Table = wire.CodeAlreadyExists, keyspace, name
 	return e
+}
+
+// errTaken is the error for a new name that another relation has.
+func (s *script) errTaken(keyspace, name string) error {
+	return s.errorf(sqlstate.DuplicateTable, "relation %s already exists", s.schema.Catalog.NameOf(keyspace, name))
 }
 
 // missing is the answer to changing what is not there: a notice with IF EXISTS, and otherwise an error.
@@ -363,11 +369,23 @@ func (s *script) shown(keyspace string) string {
 func (s *script) eachName(do func(keyspace, name string) error) error {
 	for _, name := range s.Names {
 		s.at = name.At
+		if err := s.schema.CheckSchema(name.Database, name.Keyspace); err != nil && s.needsSchemas() {
+			if !s.If || strings.HasPrefix(s.Kind, "CREATE ") {
+				return s.errorf(sqlstate.InvalidSchemaName, "%v", err)
+			}
+			s.remark("schema %s does not exist, skipping", name.Keyspace)
+			continue
+		}
 		if err := do(keyspaceOf(s.DDL, name, s.schema, s.keyspace), name.Name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// needsSchemas reports whether the schemas in the statement's names have to exist. An extension is built in.
+func (s *script) needsSchemas() bool {
+	return s.Kind != "CREATE SCHEMA" && s.Kind != "CREATE EXTENSION"
 }
 
 func (s *script) eachTable(do func(*schema.Table) error) error {

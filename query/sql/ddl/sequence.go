@@ -127,7 +127,7 @@ func (seq sequenceChange) alter(a *syntax.Action) error {
 	o := &a.Sequence
 	switch {
 	case a.Verb == syntax.RenameTable && isTaken(s.keyspaceOf(t), a.To):
-		return s.errorf(sqlstate.DuplicateTable, relationExists, t.Keyspace, a.To)
+		return s.errTaken(t.Keyspace, a.To)
 	case seq.column != nil:
 		return seq.alterIdentity(a)
 	case a.Verb == syntax.RenameTable:

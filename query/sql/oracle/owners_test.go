@@ -61,12 +61,20 @@ var ownerScripts = map[string]string{
 		bob: SELECT * FROM b => 42501
 		ann: SELECT tableowner FROM pg_tables WHERE tablename = 'r' => ann
 		admin: DROP ROLE ann => 2BP01
+		root: DROP ROLE ann => 2BP01
 		ann: CREATE SCHEMA pg_catalog => 42939
 		ann: CREATE SCHEMA information_schema => 42939
 		cql: DROP DATABASE grants => 42501
 		admin: ALTER DATABASE grants OWNER TO bob
 		cql: DROP DATABASE grants
 		root: CREATE DATABASE grants`,
+	"a materialized view has no privileges of its own": `
+		admin: CREATE TABLE base (k int PRIMARY KEY, v int) WITH transactional_mode = 'off'
+		admin: CREATE MATERIALIZED VIEW mv AS SELECT * FROM base WHERE k IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, k)
+		admin: GRANT SELECT ON base TO bob
+		admin: REVOKE SELECT ON mv FROM bob => 42809
+		admin: REVOKE SELECT ON base FROM bob
+		bob: SELECT * FROM mv => 42501`,
 	"a quoted name stands for no other resource": `
 		admin: GRANT CREATE ON SCHEMA public TO bob; CREATE TABLE secret (id serial)
 		bob: CREATE TABLE "*" (n int); CREATE TABLE "@database" (n int); CREATE TABLE "secret/id" (n int)
