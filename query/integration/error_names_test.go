@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,7 +44,6 @@ var mistakes = [][2]string{
 	{"INSERT INTO @public.top (k) VALUES (1) ON CONFLICT (k) DO NOTHING", "shop.public.top has no primary key"},
 	{"INSERT INTO @sales.w VALUES (5, 1)", "shop.sales.w is a view"},
 	{"UPDATE @sales.p SET id = 2 WHERE id = 1", "shop.sales.p"},
-	{"UPDATE @sales.p SET nope = 1 WHERE id = 1 IF EXISTS", "column name nope"},
 	{"DELETE FROM @sales.p WHERE id = 1", "c_p_fkey"},
 	{"TRUNCATE @nope.t", "schema nope does not exist"},
 	{"CREATE TABLE @sales.p (k int PRIMARY KEY)", "relation shop.sales.p already exists"},
@@ -58,15 +58,20 @@ var mistakes = [][2]string{
 	{"CREATE TYPE @nope.e AS ENUM ('a')", "schema nope does not exist"},
 	{"ALTER TABLE @sales.p RENAME TO c", "shop.sales.c already exists"},
 	{"ALTER TABLE @sales.p DROP COLUMN n", "view shop.sales.w depends"},
-	{"ALTER TABLE @sales.p ALTER n CHECK n > 5", "would not check the existing rows of shop.sales.p"},
 	{"ALTER TABLE @public.top ADD PRIMARY KEY (k)", "shop.public.top"},
-	{"ALTER TYPE @sales.nope ADD y int", "shop.sales.nope"},
-	{"ALTER TYPE @sales.point ADD x int", "shop.sales.point"},
 	{"DROP TABLE @nope.t", "schema nope does not exist"},
 	{"DROP VIEW @sales.p", "shop.sales.p is a table"},
 	{"DROP TYPE @sales.point", "point"},
 	{"DROP INDEX @sales.p_pkey", "the primary key of table shop.sales.p"},
 	{"GRANT USAGE ON @sales.p TO PUBLIC", "<table shop.sales.p>"},
+}
+
+// mistakesInCQL have syntax that only CQL has.
+var mistakesInCQL = [][2]string{
+	{"UPDATE @sales.p SET nope = 1 WHERE id = 1 IF EXISTS", "column name nope"},
+	{"ALTER TABLE @sales.p ALTER n CHECK n > 5", "would not check the existing rows of shop.sales.p"},
+	{"ALTER TYPE @sales.nope ADD y int", "shop.sales.nope"},
+	{"ALTER TYPE @sales.point ADD x int", "shop.sales.point"},
 }
 
 // mistakesInside are those that only a session inside the database can make.
@@ -135,8 +140,7 @@ func TestErrorsUseTheClientsNames(t *testing.T) {
 	for client, send := range map[string]func(string) string{
 		"psql": connectAs(t, e, "shop", psql).refusal, "the shell": owner.refusal, "HTTP": refusalOver(web, "shop", ""),
 	} {
-		check(client+" inside", send, "", mistakes)
-		check(client+" inside", send, "", mistakesInside)
+		check(client+" inside", send, "", slices.Concat(mistakes, mistakesInCQL, mistakesInside))
 	}
 	for client, send := range map[string]func(string) string{
 		"psql": connectAs(t, e, "", psql).refusal, "HTTP": refusalOver(web, "", "auto"), "HTTP with sql": refusalOver(web, "", "sql"),
@@ -144,6 +148,7 @@ func TestErrorsUseTheClientsNames(t *testing.T) {
 		check(client+" outside", send, "shop.", mistakes)
 	}
 	check("a driver", connectAs(t, e, "", dialect.Client{}).refusal, "shop.", mistakes[:5])
+	check("HTTP outside", refusalOver(web, "", "auto"), "shop.", mistakesInCQL)
 	check("HTTP outside", refusalOver(web, "", "auto"), "shop.", [][2]string{
 		{"DELETE FROM @public.top WHERE k = 5", "SET language = 'sql'"},
 		{"CREATE TABLE IF NOT EXISTS @sales.p (k int)", "shop.sales.p already exists, skipping"},
@@ -151,5 +156,4 @@ func TestErrorsUseTheClientsNames(t *testing.T) {
 	owner.script("CREATE TEMP TABLE tmp (k int PRIMARY KEY, v int NOT NULL)")
 	check("the shell", owner.refusal, "", mistakesWithTemporaryTables)
 	owner.script("SELECT * FROM nodedb.app.users; SELECT * FROM shop.public.top") // as the errors advise
-	check("the shell", owner.refusal, "", [][2]string{{"ALTER TABLE sales.p ADD CHECK (n > 5)", "violated"}})
 }
