@@ -80,7 +80,7 @@ var mistakesInside = [][2]string{
 	{"SELECT * FROM shop.top", "for a table of schema shop.public, write shop.public.TABLE"},
 	{"DROP SCHEMA sales", "schema shop.sales"},
 	{`DROP SCHEMA "Odd one"`, `schema shop."Odd one"`},
-	{"DROP FUNCTION sales.f", "shop.sales.f"},
+	{"DROP FUNCTION sales.f", "Function 'sales.f' doesn't exist"},
 	{"GRANT SELECT ON SCHEMA sales TO PUBLIC", "<schema shop.sales>"},
 	{"GRANT USAGE ON SCHEMA nope TO nobody", "schema nope does not exist"},
 }

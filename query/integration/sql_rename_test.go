@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -58,4 +59,17 @@ func TestStoredTextFollowsARenamedField(t *testing.T) {
 	if _, err := schema.DecodeCatalog(c.Engine().SQL().Cluster.View().Catalog.Append(nil)); err != nil {
 		t.Error(err)
 	}
+}
+
+// The view is too long to be rewritten with the columns of its *.
+func TestNewColumnThatWouldChangeAViewIsRefused(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE d")
+	c := connect(t, e, "d")
+	c.script("CREATE TABLE t (k int PRIMARY KEY, " + strings.Repeat("a", 60) + " int, " + strings.Repeat("b", 60) + " int)")
+	c.script("CREATE VIEW v AS SELECT * FROM t WHERE '" + strings.Repeat("x", schema.MaxDefinitionBytes-100) + "' <> ''")
+	if got := c.refusal("ALTER TABLE t ADD z int"); !strings.Contains(got, "would make view d.public.v read other columns") {
+		t.Errorf("got %q", got)
+	}
+	c.want("SELECT z FROM t", "42703")
 }

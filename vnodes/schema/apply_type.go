@@ -107,8 +107,8 @@ func (e *edit) addFields(k *Keyspace, t *types.Type) error {
 			if e.ch.Op == CreateType {
 				return about(d.Name, invalid("Duplicate field name '%s' in type '%s'", d.Name, t.Name))
 			}
-			return about(d.Name, invalid("Cannot add field %s to type %s.%s: a field with name %s already exists",
-				d.Name, e.next.KeyspaceName(t.Keyspace), t.Name, d.Name))
+			return about(d.Name, invalid("Cannot add field %s to type %s: a field with name %s already exists",
+				d.Name, e.next.NameOf(t.Keyspace, t.Name), d.Name))
 		}
 		ft, err := k.parse(d.Name, d.Type)
 		switch {
@@ -140,7 +140,7 @@ func (e *edit) alterType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type %s.%s doesn't exist", e.next.KeyspaceName(e.ch.Keyspace), e.ch.Name))
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type %s doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 	}
 	t := *old
 	t.Fields, t.Elems = slices.Clone(old.Fields), slices.Clone(old.Elems)
@@ -223,7 +223,7 @@ func (e *edit) dropType() (Target, error) {
 		if e.ch.IfExists {
 			return Target{}, nil
 		}
-		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type '%s.%s' doesn't exist", e.next.KeyspaceName(e.ch.Keyspace), e.ch.Name))
+		return Target{}, dberr.With(dberr.UndefinedObject, missing("Type '%s' doesn't exist", e.next.NameOf(e.ch.Keyspace, e.ch.Name)))
 	}
 	if f := k.functionUsing(old.Name); f != nil {
 		return Target{}, invalid("Cannot drop user type '%s.%s' as it is still used by functions %s.%s",

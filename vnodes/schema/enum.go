@@ -154,7 +154,7 @@ func (e *edit) expectEnum(withColumns bool) error {
 	keyspace, name, want := e.ch.Keyspace, e.ch.Name, e.ch.sql().Enum
 	has := e.next.ExpectEnum(keyspace, name, false).sql().Enum
 	if (has == nil) != (want == nil) || has != nil && !slices.Equal(has.Labels, want.Labels) {
-		return invalid("Type '%s.%s' was altered concurrently", e.next.KeyspaceName(keyspace), name)
+		return invalid("Type '%s' was altered concurrently", e.next.NameOf(keyspace, name))
 	}
 	drafts := e.next.allDrafts()
 	for _, k := range e.next.Keyspaces {
@@ -169,7 +169,7 @@ func (e *edit) expectEnum(withColumns bool) error {
 		}
 		for t := range k.Tables.All() {
 			if slices.ContainsFunc(t.Columns, differs) {
-				return invalid("Type '%s.%s' got a new column concurrently", e.next.KeyspaceName(keyspace), name)
+				return invalid("Type '%s' got a new column concurrently", e.next.NameOf(keyspace, name))
 			}
 		}
 	}

@@ -60,14 +60,6 @@ func (k *Keyspace) FullName() string {
 	return dbname.Table{Schema: name.Database, Name: name.Schema}.String()
 }
 
-// KeyspaceName is Keyspace.FullName for a keyspace that need not exist.
-func (c *Catalog) KeyspaceName(keyspace string) string {
-	if k := c.Keyspaces[keyspace]; k != nil {
-		return k.FullName()
-	}
-	return keyspace
-}
-
 // Title returns the keyspace as a sentence names it: "keyspace app", or "schema shop.sales".
 func (k *Keyspace) Title() string {
 	if k.FullName() == k.Name {
@@ -149,14 +141,14 @@ func (n FullNames) Join(stored []string, separator string) string {
 	return strings.Join(names, separator)
 }
 
-// resourceKind matches the start of ResourceText, up to the keyspace.
+// resourceKind matches the start of Resource.String, up to the keyspace.
 var resourceKind = regexp.MustCompile(`^<(sequence of|all \w+ in|\w+) `)
 
-// ResourceName names a resource in a message. Outside databases, it keeps Cassandra's text.
-func (c *Catalog) ResourceName(resource string) string {
-	root, path, _ := strings.Cut(resource, "/")
+// NameIn names the resource in a message. Outside databases, it keeps Cassandra's text.
+func (r Resource) NameIn(c *Catalog) string {
+	root, path, _ := strings.Cut(r[0], "/")
 	keyspace, _, _ := strings.Cut(path, "/")
-	text, k := ResourceText(resource), c.Keyspaces[keyspace]
+	text, k := r.String(), c.Keyspaces[keyspace]
 	if root == "roles" || k == nil || k.FullName() == k.Name {
 		return text
 	}

@@ -115,7 +115,7 @@ func (e *rolesEdit) changeGrant(c *Catalog, ch *Change) error {
 			}
 		}
 	case ch.Role.SQL && c.OwnerPermissions(resource) == 0:
-		return missing("Resource %s doesn't exist", c.ResourceName(resource))
+		return missing("Resource %s doesn't exist", Resource{resource}.NameIn(c))
 	case p == Owns:
 		for _, serial := range c.serialsOf(resource) {
 			if e.ownerOf(serial) == "" { // until now, the table's readers could read it

@@ -28,7 +28,7 @@ func (x *Executor) Allow(role string, p *plan.Plan) error {
 		switch n := &p.Needs[i]; {
 		case meets(catalog.Roles, me, n):
 		case n.As != "":
-			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], catalog.ResourceName(n.On[0]))
+			return refused("The owner %s has no %s permission on %s", n.As, n.May.Names()[0], n.On.NameIn(catalog))
 		default:
 			return refusal(catalog, me, n.May, n.On)
 		}
@@ -60,7 +60,7 @@ func lacks(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, on 
 		return err
 	}
 	return wire.Errorf(wire.CodeUnauthorized, "User %s has no %s permission on %s or any of its parents",
-		me.Name, strings.Join(p.Names(), " or "), catalog.ResourceName(on[0]))
+		me.Name, strings.Join(p.Names(), " or "), on.NameIn(catalog))
 }
 
 // asker is who runs a statement on roles.

@@ -26,7 +26,7 @@ func TestErrorsNameResourcesForPeople(t *testing.T) {
 		"<keyspace app>":             schema.KeyspaceResource("app"),
 		"<all keyspaces>":            schema.KeyspaceResource(""),
 	} {
-		if got := catalog.ResourceName(on[0]); got != want {
+		if got := on.NameIn(catalog); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

@@ -50,7 +50,7 @@ func (r *roleRequest) checkOwned(name string) error {
 	for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
 		if role.Granted[resource]&schema.Owns != 0 {
 			return wire.Errorf(wire.CodeInvalid, "role %s cannot be dropped because it owns %s: drop that, or use "+
-				"ALTER … OWNER TO", name, r.x.Catalog().ResourceName(resource)).WithState(sqlstate.DependentObjects)
+				"ALTER … OWNER TO", name, schema.Resource{resource}.NameIn(r.x.Catalog())).WithState(sqlstate.DependentObjects)
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func refusal(catalog *schema.Catalog, me *schema.Access, p schema.Permissions, o
 		return refused("permission denied for schema %s: role %s has no USAGE privilege",
 			catalog.Keyspaces[keyspace].SchemaName(), me.Name)
 	case p&schema.Owns != 0:
-		return refused("User %s must be the owner of %s", me.Name, catalog.ResourceName(on[0]))
+		return refused("User %s must be the owner of %s", me.Name, on.NameIn(catalog))
 	case catalog.HasPrivileges(keyspace), p&^schema.CQLPermissions == 0:
 	case p == schema.MayReference:
 		p = schema.MayAlter

@@ -226,7 +226,7 @@ func (r *roleRequest) exists(on schema.Resource, text string) error {
 		}
 	}
 	if !ok {
-		return invalid(text, r.x.Catalog().ResourceName(on[0]))
+		return invalid(text, on.NameIn(r.x.Catalog()))
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (r *roleRequest) grant(st *cql.Grant, p *plan.Access) (*Result, error) {
 	}
 	if idle != 0 {
 		r.warnings = append(r.warnings, "Role '"+role.Name+"' was "+how+" granted "+strings.Join(idle.Names(), ", ")+" on "+
-			r.x.Catalog().ResourceName(p.On[0]))
+			p.On.NameIn(r.x.Catalog()))
 	}
 	return r.changeGrant(role.Name, p, st.Revoke)
 }
@@ -298,7 +298,7 @@ func checkCompanionGrant(catalog *schema.Catalog, role string, p *plan.Access, r
 		return nil
 	}
 	return invalid("This would have no effect, because %s has the permissions of %s: grant or revoke them there",
-		catalog.ResourceName(p.On[0]), catalog.ResourceName(owner[0]))
+		p.On.NameIn(catalog), owner.NameIn(catalog))
 }
 
 // split gives the permissions of a set one by one.

@@ -140,7 +140,8 @@ func (c *compiler) dropFunction(st *cql.DropFunction) (any, error) {
 		if st.Args != nil {
 			name = f.Signature()
 		}
-		return nil, f.Undefined(at(st.Name, "%s '%s.%s' doesn't exist", f.Kind(), c.schema.Catalog.KeyspaceName(c.in(st.Name)), name))
+		keyspace := cmp.Or(st.Name.Keyspace, c.schema.SchemaName(c.keyspace))
+		return nil, f.Undefined(at(st.Name, "%s '%s.%s' doesn't exist", f.Kind(), keyspace, name))
 	case len(found) > 1:
 		return nil, at(st.Name, "'%s %s' matches multiple function definitions; specify the argument types, as in %s", st.Kind(), f.Name, found[0].Signature())
 	}

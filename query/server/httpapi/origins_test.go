@@ -33,8 +33,9 @@ func TestOnlyListedOriginsMayCall(t *testing.T) {
 			{"GET", "/v1/schema", password, "", 200, 200},
 			{"GET", "/missing", token, "", 404, 404},
 		} {
+			body := map[string]string{"POST": `{"cql":"S"}`}[c.method]
 			for _, origin := range []string{appOrigin, appOrigin + ":8443", appOrigin + ".test", "null"} {
-				w := do(s, c.method, c.path, `{"cql":"S"}`, "Origin", origin, "Sec-Fetch-Site", "cross-site",
+				w := do(s, c.method, c.path, body, "Origin", origin, "Sec-Fetch-Site", "cross-site",
 					"Authorization", c.login, "Content-Type", c.kind)
 				status, reader, h := c.other, "", w.Header()
 				if slices.Contains(origins, origin) {

@@ -52,7 +52,7 @@ func (o newOwner) ofNew(on schema.Resource, needs ...plan.Need) error {
 	case kind == "ALTER DATABASE", kind == "ALTER SCHEMA" && c.Keyspaces[on.Keyspace()].Place.Schema != dbname.Public:
 		return o.ofKeyspace(on, needs)
 	case kind == "ALTER TABLE" && c.Roles.OwnerOf(on) == "":
-		o.script.remark("%s had no owner: the roles with all of CQL's permissions on it lose that grant", c.ResourceName(on[0]))
+		o.script.remark("%s had no owner: the roles with all of CQL's permissions on it lose that grant", on.NameIn(c))
 	}
 	return o.script.add(grantPlan(o.role, on, schema.Owns, false, needs))
 }
@@ -75,7 +75,7 @@ func (o newOwner) ofKeyspace(on schema.Resource, needs []plan.Need) error {
 	for _, name := range roles.Names() {
 		if former, _ := roles.Role(name); name != o.role && (owner == "" || name == owner) && former.HasAllOn(all) {
 			s.remark("role %s counts as a former owner, and loses its permissions on %s", name,
-				s.schema.Catalog.ResourceName(all[0]))
+				all.NameIn(s.schema.Catalog))
 			err = cmp.Or(err, s.add(grantPlan(name, all, all.Applicable(), true, nil)))
 		}
 	}

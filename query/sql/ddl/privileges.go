@@ -139,7 +139,7 @@ func (g privileges) on(on schema.Resource, applicable schema.Permissions) error 
 			p = applicable
 		} else if !known || p&^applicable != 0 {
 			return s.errorf(invalidGrant, "there is no privilege %s on %s", strings.ToUpper(name),
-				s.schema.Catalog.ResourceName(on[0]))
+				on.NameIn(s.schema.Catalog))
 		}
 		named |= p
 	}

@@ -24,7 +24,7 @@ func (g privileges) alsoRevoked(
 		return held & schema.MayModify
 	case held&schema.MayModify != 0 && named&rowWrites != 0 && named&schema.MayTruncate == 0:
 		g.script.notice("role %s keeps TRUNCATE on %s, which was a part of MODIFY: use REVOKE TRUNCATE", role,
-			g.script.schema.Catalog.ResourceName(on[0]))
+			on.NameIn(g.script.schema.Catalog))
 	}
 	return 0
 }

@@ -383,9 +383,10 @@ func (s *script) eachName(do func(keyspace, name string) error) error {
 	return nil
 }
 
-// needsSchemas reports whether the schemas in the statement's names have to exist. An extension is built in.
+// needsSchemas reports whether the schemas in the statement's names have to exist. An extension is built in, and
+// setComment has its own rule.
 func (s *script) needsSchemas() bool {
-	return s.Kind != "CREATE SCHEMA" && s.Kind != "CREATE EXTENSION"
+	return !slices.Contains([]string{"CREATE SCHEMA", "CREATE EXTENSION", "COMMENT"}, s.Kind)
 }
 
 func (s *script) eachTable(do func(*schema.Table) error) error {
