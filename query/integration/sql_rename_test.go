@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -21,22 +22,15 @@ func TestStoredTextFollowsARenamedField(t *testing.T) {
 	} {
 		c.must("%s", text)
 	}
-	rename := func(pairs string, warns bool) {
-		t.Helper()
-		res, err := c.page("ALTER TYPE p RENAME "+pairs, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if (len(res.Warnings) > 0) != warns || warns && (len(res.Warnings) > 1 || !strings.HasPrefix(res.Warnings[0], "View ks.reads_x ")) {
-			t.Errorf("RENAME %s warned %q", pairs, res.Warnings)
-		}
+	for _, pairs := range []string{"x TO y AND y TO x", "x TO z"} {
+		c.refuses("ALTER TYPE p RENAME "+pairs, nil, "because view ks.reads_x reads it")
 	}
-	rename("x TO y AND y TO x", true)
-	rename("x TO y AND y TO x", true)
-	rename(`y TO "Y"`, false)
-	rename("x TO z", true)
-	c.refuses("SELECT * FROM reads_x", nil, "in view ks.reads_x")
-	c.must("CREATE OR REPLACE VIEW reads_x AS SELECT c.z AS n FROM t")
+	c.must(`ALTER TYPE p RENAME y TO "Y"`)
+	c.must("DROP VIEW reads_x")
+	for _, pairs := range []string{`x TO "Y" AND "Y" TO x`, `x TO "Y" AND "Y" TO x`, "x TO z"} {
+		c.must("ALTER TYPE p RENAME %s", pairs)
+	}
+	c.must("CREATE VIEW reads_x AS SELECT c.z AS n FROM t")
 	c.must("ALTER TYPE p ADD x int")
 
 	for text, want := range map[string]string{
@@ -65,4 +59,17 @@ func TestStoredTextFollowsARenamedField(t *testing.T) {
 	if _, err := schema.DecodeCatalog(c.Engine().SQL().Cluster.View().Catalog.Append(nil)); err != nil {
 		t.Error(err)
 	}
+}
+
+// The view is too long to be rewritten with the columns of its *.
+func TestNewColumnThatWouldChangeAViewIsRefused(t *testing.T) {
+	e := nodetest.Start(t).Nodes[0].Engine()
+	connect(t, e, "").script("CREATE DATABASE d")
+	c := connect(t, e, "d")
+	c.script("CREATE TABLE t (k int PRIMARY KEY, " + strings.Repeat("a", 60) + " int, " + strings.Repeat("b", 60) + " int)")
+	c.script("CREATE VIEW v AS SELECT * FROM t WHERE '" + strings.Repeat("x", schema.MaxDefinitionBytes-100) + "' <> ''")
+	if got := c.refusal("ALTER TABLE t ADD z int"); !strings.Contains(got, "would make view d.public.v read other columns") {
+		t.Errorf("got %q", got)
+	}
+	c.want("SELECT z FROM t", "42703")
 }

@@ -119,8 +119,7 @@ func (st *Statement) withKeyspaceNames() string {
 		return st.Text
 	}
 	return syntax.RewriteReferences(st.Text, func(r syntax.Reference) []string {
-		if r.Kind != syntax.OtherReference || len(r.Path) != 3 ||
-			r.Path[0] != dbname.Default && !st.Catalog.HasDatabase(r.Path[0]) {
+		if !st.namesDatabase(r) || st.CheckSchema(r.Path[0], r.Path[1]) != nil {
 			return nil
 		}
 		return []string{dbname.Keyspace(r.Path[0], r.Path[1]), r.Path[2]}

@@ -38,7 +38,8 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 		if bad := st.checkComments(); bad != nil {
 			return nil, wire.From(wire.CodeSyntax, bad)
 		}
-		return st.planForDriver()
+		p, err := st.planForDriver()
+		return p, st.pastDatabaseName(err)
 	}
 	st.truncateNames()
 	p, err := st.planForSession()
@@ -65,7 +66,7 @@ func (st *Statement) planForSession() (*plan.Plan, error) {
 		named.Text = syntax.NameMarkers(st.Text)
 		p, err := named.planForDriver()
 		if err != nil {
-			return nil, err
+			return nil, named.pastDatabaseName(err)
 		}
 		if _, isSQL := p.Body.(*sql.Statement); !isSQL { // SQL is planned again below, with the hints
 			return p, nil
