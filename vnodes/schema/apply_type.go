@@ -238,7 +238,7 @@ func (e *edit) dropType() (Target, error) {
 		}
 	}
 	delete(e.own(k).Types, old.Name)
-	return Target{"DROPPED", "TYPE", k.FullName(), old.Name, ""}, nil
+	return Target{"DROPPED", "TYPE", k.Name, old.Name, ""}, nil
 }
 
 func (k *Keyspace) typesUsing(udt string) (users []string) {
