@@ -101,9 +101,6 @@ func TestScriptsLockEnumsAndSequences(t *testing.T) {
 		"DROP TYPE e":                                      "changes e",
 		"DROP SEQUENCE q":                                  "changes q",
 		"ALTER TABLE t ADD c e":                            "uses e",
-		"DROP TABLE t, other":                              ErrNeedsDraft,
-		"TRUNCATE t, other":                                ErrNeedsDraft,
-		"ALTER TABLE other ADD c int, ADD d int":           ErrNeedsDraft,
 		"ALTER TABLE t ADD c int":                          "",
 		"CREATE TABLE n (c e, d int DEFAULT nextval('q'))": "uses e, uses q",
 	} {
@@ -155,6 +152,9 @@ func TestWorkOnRowsRequiresADraft(t *testing.T) {
 		"ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t": ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t":              ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t WITH NO DATA": nil,
+		"DROP TABLE t, other":                            ErrNeedsDraft,
+		"TRUNCATE t, other":                              ErrNeedsDraft,
+		"ALTER TABLE other ADD c int, ADD d int":         ErrNeedsDraft,
 		"ALTER TABLE t ADD c int, ADD d int":             ErrNeedsDraft,
 		"ALTER TABLE t ADD c int":                        nil,
 	} {
