@@ -375,26 +375,29 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 		`[["Line protocol: database \"d\", policy \"\", measurement \"湿度\""]]`)
 }
 
-func TestSourcesThatShareAKeyspaceGetAWarning(t *testing.T) {
+func TestTwoSourcesDoNotMixInAKeyspace(t *testing.T) {
 	s := sender{t: t, url: nodetest.Start(t).URL()}
-	warning := func(db string) string {
-		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/write?db="+db, strings.NewReader("m v=1"))
-		answer, err := http.DefaultClient.Do(r)
-		if err != nil || answer.Body.Close() != nil || answer.StatusCode != http.StatusNoContent {
-			t.Fatal(answer, err)
-		}
-		return answer.Header.Get("Nodedb-Warning")
+	s.expect(204, "/write?keyspace=old_db", "m v=1 1")
+	s.expect(204, "/write?db=old-db", "m v=1 2")
+	status, text := s.post("/write?db=old.db", "m v=1 3")
+	_, own, _ := strings.Cut(text, "create the keyspace ")
+	if own, _, _ = strings.Cut(own, " "); status != http.StatusServiceUnavailable {
+		t.Fatal(status, text)
 	}
-	s.expect(204, "/write?keyspace=old_db", "m v=1")
-	if text := warning("old-db") + warning("old-db"); text != "" {
-		t.Errorf("the only source: %s", text)
-	}
-	_, own, _ := strings.Cut(warning("old.db"), "create the keyspace ")
-	s.rows("CREATE KEYSPACE "+own+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
-	if text := warning("old.db") + warning("old-db"); text != "" {
-		t.Errorf("after the separation: %s", text)
-	}
+	s.rows("CREATE KEYSPACE "+own, "[]")
+	s.expect(204, "/write?db=old.db", "m v=1 3")
+	s.expect(204, "/write?db=old-db", "m v=1 4")
+	s.rows("SELECT count(*) FROM old_db.m", "[[3]]")
 	s.rows("SELECT count(*) FROM "+own+".m", "[[1]]")
+}
+
+func TestATableOfMillisecondsRejectsFinerPoints(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	s.rows("CREATE KEYSPACE d", "[]")
+	s.rows("CREATE TABLE d.m (host text, time timestamp, v double, PRIMARY KEY (host, time)) WITH series = {}", "[]")
+	s.expect(400, "/write?db=d", "m,host=a v=1 1706695200000000000\nm,host=a v=2 1706695200000100000", "line 2", `precision = "1ms"`)
+	s.expect(204, "/write?db=d", "m,host=a v=3")
+	s.rows("SELECT v FROM d.m WHERE host = 'a'", "[[1],[3]]")
 }
 
 // The comments are those that a restore under another name, and a rename, leave.

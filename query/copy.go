@@ -32,7 +32,7 @@ func (e *Engine) copyIn(ctx context.Context, s *Session, planned *plan.Plan, p *
 			}
 		}
 	})
-	w.Ordered, w.Unique = true, sql.RefusesDuplicates(c.Table)
+	w.Ordered, w.Unique = true, sql.RefusesDuplicates(c.Table) || c.Table.Transactional() && c.Insert.Writes()[0].GeneratesKey
 	activity.ProgressOf(ctx).Phase("writing rows", 0)
 	var err error
 	for n := 1; err == nil; n++ {

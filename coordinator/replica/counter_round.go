@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
@@ -34,6 +35,10 @@ func (c *counter) count(one *counted) error {
 	if err := c.load(in, &h); err != nil {
 		return err
 	}
+	overflows := func(e row.Entry) bool { return c.rows[string(e.Clustering)].overflows(e.Fragment) }
+	if !one.alone && (len(h.Static) > 0 && c.static.overflows(h.Static) || slices.ContainsFunc(in.Rows, overflows)) {
+		return errCounterOverflow
+	}
 	c.shards.Storage = in.Storage
 	one.out = row.Mutation{Storage: in.Storage, Token: in.Token, Key: in.Key}
 	if one.alone { // covers what is here, and what the same request adds to it
@@ -61,6 +66,23 @@ func (c *counter) count(one *counted) error {
 		one.out.Rows = append(one.out.Rows, row.Entry{Clustering: e.Clustering, Fragment: fragment})
 	}
 	return nil
+}
+
+var errCounterOverflow = errors.New("integer overflow: the update would take a counter beyond 64 bits, so it was not applied")
+
+// overflows reports whether an increment takes a counter out of its range, by the shards that this replica has.
+func (at *held) overflows(fragment row.View) bool {
+	x, old := fragment.Index(), at.row.Index()
+	for i := 0; i < x.Len() && x.Deletion() == row.NoDeletion; i++ {
+		cell := x.At(i)
+		if was, ok := old.Find(cell.Column); ok && cell.Kind == row.Counter && was.Kind == row.Counter {
+			total, by := row.CounterSum(was.Value), row.CounterSum(cell.Value)
+			if (total+by > total) != (by > 0) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // load reads what a request needs and the round has not read yet. What can fail does so here, before anything is added.

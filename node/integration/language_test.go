@@ -55,7 +55,7 @@ func TestLanguageOfASession(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(languageData)
 	expect(t, dial(t, db.Hosts()[0], true), [][2]string{
-		{"SELECT avg(k) FROM ks.t", "cql int [Integer average"},
+		{"SELECT avg(k) FROM ks.t", "cql int []"},
 		{"SELECT avg(k) FROM ks.t x", "sql double []"},
 		{"SET language = 'french'", "unknown language"},
 		{"SET language", "expected SET language ="},
@@ -94,7 +94,7 @@ func TestLanguagesShareNoStatementOrPage(t *testing.T) {
 	auto, sql := dial(t, db.Hosts()[0], true), dial(t, db.Hosts()[0], true)
 	expect(t, sql, [][2]string{{"SET language = sql", "done"}})
 	prepared := map[string]*wire.Prepared{}
-	for want, c := range map[string]*wire.Client{"cql int [Integer average": auto, "sql double []": sql} {
+	for want, c := range map[string]*wire.Client{"cql int []": auto, "sql double []": sql} {
 		var err error
 		if prepared[want], err = c.Prepare(t.Context(), "SELECT avg(k) FROM ks.t"); err != nil {
 			t.Fatal(err)
@@ -211,12 +211,12 @@ func TestWrappedSumsWarnInStreams(t *testing.T) {
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 1, 1, 1);
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 1, 1);
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 2, 2147483647);`)
-	for body, warns := range map[string]bool{
+	for body, fails := range map[string]bool{
 		`{"cql": "SELECT sum(v) FROM ks.g"}`:                               true,
 		`{"cql": "SELECT sum(v) FROM ks.g GROUP BY p, g", "page_size": 1}`: true, // on the second page
 		`{"cql": "SELECT sum(c) FROM ks.g"}`:                               false,
 	} {
-		if got := post(t, db, "application/x-ndjson", body); strings.Contains(got, "Integer overflow") != warns {
+		if got := post(t, db, "application/x-ndjson", body); strings.Contains(got, "Integer overflow") != fails {
 			t.Errorf("%s: %s", body, got)
 		}
 	}

@@ -58,7 +58,7 @@ func TestColumnsOfEarlierReleasesKeepTheirMeaning(t *testing.T) {
 	if got := fmt.Sprintf("%s", rows); got != `[map[b:[1] j:{"b":[1]}]]` {
 		t.Errorf("HTTP gives %s (%v), want the documents themselves", got, err)
 	}
-	f.want(t, "SELECT '1706696430000'::timestamptz", "[2024-01-31 10:20:30+00] <nil> [A number was read")
+	f.want(t, "SELECT '1706696430000'::timestamptz", "SQLSTATE 2200")
 	f.want(t, "SELECT 0x41", `[\x41]`)
 	f.want(t, "SELECT mask_default(j) ->> 'a', mask_inner(j, 0, 0)::json FROM t", "22P02")
 }
@@ -70,11 +70,11 @@ func TestWarningsOutsideADatabase(t *testing.T) {
 	f.want(t, "INSERT INTO t VALUES (1, '0x41', '"+fine+"')", "hexadecimal")
 	f.want(t, "SELECT k FROM t WHERE b = $1", "[1] <nil> [A text that starts with 0x", []byte("0x41"))
 	f.want(t, `SELECT k FROM t WHERE b = '\x41' AND b = 0x41`, "[1] "+quietly)
-	f.want(t, "SELECT k FROM t WHERE at = '"+fine+"'", "never equals")
-	f.want(t, "DELETE FROM t WHERE k = 1 AND at = $1", "never equals", []byte(fine))
+	f.want(t, "SELECT k FROM t WHERE at = '"+fine+"'", "[1] "+quietly)
 	f.want(t, "SELECT k FROM t WHERE at = $1", "[1] "+quietly, []byte(fine[:len(fine)-3]))
-	f.want(t, "SELECT k FROM t WHERE at < $1", "[1] "+quietly, []byte(fine))
-	f.want(t, "SELECT '01:02+03'::timetz", "offset is dropped")
+	f.want(t, "SELECT k FROM t WHERE at < $1", "[] "+quietly, []byte(fine))
+	f.want(t, "SELECT '01:02+03'::timetz", "0A000")
+	f.want(t, "SELECT time with time zone '01:02+03'", "ERROR")
 }
 
 func TestAComputedDefaultReadsBytesAsPostgreSQLDoes(t *testing.T) {

@@ -30,7 +30,7 @@ func startTwoClients(t *testing.T) twoClients {
 // cql runs a statement of the driver. want matches its SQLSTATE and error, or its first value and its warnings.
 func (c twoClients) cql(text, want string, values ...[]byte) {
 	c.t.Helper()
-	params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp, Values: values}
+	params := &query.Params{Level: c.Level(), Timestamp: query.NoTimestamp, Values: values, FromDriver: true}
 	res, err := c.engine.Query(c.t.Context(), &query.Session{Keyspace: "d", Language: c.language}, text, params)
 	got := "ok"
 	if err != nil {
@@ -48,7 +48,7 @@ func (c twoClients) cql(text, want string, values ...[]byte) {
 
 const (
 	overwrites = "ok This INSERT runs as CQL.*"
-	millis     = ".* looks like milliseconds.*"
+	millis     = "[^o].* looks like milliseconds.*"
 	notNull    = "23502 .*"
 )
 

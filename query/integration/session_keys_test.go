@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -15,11 +16,20 @@ func TestKeysInCQL(t *testing.T) {
 	c.cql("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "ok.*")
 	c.cql("CREATE TABLE ks.t (k int PRIMARY KEY, b blob, s text)", "ok")
 	c.cql("CREATE MATERIALIZED VIEW ks.v AS SELECT * FROM ks.t WHERE k IS NOT NULL AND b IS NOT NULL PRIMARY KEY (b, k)", "ok.*")
-	const insert, leftOut = "INSERT INTO ks.t (k, b) VALUES (1, ?)", "ok .* view v does not show it.*"
+	const insert, leftOut = "INSERT INTO ks.t (k, b) VALUES (1, ?)", "54000 .* cannot be a key of materialized view .*"
 	c.cql(insert, "ok", nil)
 	c.cql(insert, "ok", []byte(strings.Repeat("x", 65535)))
 	c.cql(insert, leftOut, []byte(strings.Repeat("x", 65536)))
 	c.cql(insert, leftOut, []byte{})
+	c.cql("CREATE TABLE ks.u (k int, c blob, b blob, PRIMARY KEY (k, c))", "ok")
+	const view = "CREATE MATERIALIZED VIEW ks.%s AS SELECT * FROM ks.u WHERE %s AND c IS NOT NULL PRIMARY KEY (%s)"
+	c.cql("INSERT INTO ks.u (k, c, b) VALUES (1, 0x, ?)", "ok", []byte(strings.Repeat("x", 65536)))
+	c.cql(fmt.Sprintf(view, "by_b", "k = 1 AND b IS NOT NULL", "b, k, c"), leftOut)
+	c.cql(fmt.Sprintf(view, "by_c", "k = 1", "c, k"), leftOut)
+	c.cql(fmt.Sprintf(view, "by_c", "k = 2", "c, k"), "ok")
+	c.cql("INSERT INTO ks.u (k, c) VALUES (2, 0x)", leftOut)
+	c.cql("INSERT INTO ks.u (k, c) VALUES (3, 0x)", "ok")
+	c.cql("DELETE FROM ks.u WHERE k = 2 AND c = 0x", "ok")
 
 	c.cql("CREATE INDEX folded ON ks.t (s) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}", "ok")
 	c.cql("CREATE INDEX exact ON ks.t (s) USING 'global'", "ok .* compares its text exactly.*")

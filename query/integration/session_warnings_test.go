@@ -8,26 +8,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-func TestCQLWarnsOfInexactIntegers(t *testing.T) {
-	c := startTwoClients(t)
-	c.script("CREATE TABLE t (k int, c int, n int, big bigint, PRIMARY KEY (k, c)); " +
-		"INSERT INTO t VALUES (1, 1, 2147483647, -9223372036854775808), (1, 2, 1, 0)")
-	const wraps, row = ".* Integer overflow: the operator.*", " WHERE k = 1 AND c = 1"
-	for selector, want := range map[string]string{
-		"n + 0": "2147483647", "n - 1": "2147483646", "big + n": "-9223372034707292161", "big % -1": "0",
-		"n * 2.0": `[0-9.e+]*`, "n + 1": wraps, "n * 2": wraps, "big - 1": wraps, "big + big": wraps, "-1 * big": wraps,
-		"big * -1": wraps, "big / -1": wraps, "-big": wraps,
-	} {
-		c.cql("SELECT "+selector+" FROM t"+row, want)
-	}
-	c.cql("SELECT avg(n) FROM t WHERE k = 1", "1073741824")
-	c.cql("SELECT avg(CAST(c AS double)) FROM t WHERE k = 1", `1\.5`)
-	c.cql("SELECT avg(c) FROM t WHERE k = 1", "1 Integer average: .*")
-	c.cql("SELECT avg(CAST(c AS varint)) FROM t WHERE k = 1", "1 Integer average: .*")
-	c.cql("BEGIN TRANSACTION UPDATE t SET n += 1"+row+"; COMMIT TRANSACTION", wraps)
-	c.cql("UPDATE t SET n = 2147483647 + 1"+row, wraps)
-}
-
 func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
 	e := nodetest.Start(t).Nodes[0].Engine()
 	connect(t, e, "").script("CREATE DATABASE other; CREATE SCHEMA d; CREATE TABLE d.t (k int PRIMARY KEY)")
@@ -78,23 +58,16 @@ func (c *client) warns(statements map[string]bool) {
 	}
 }
 
-func TestInsertSelectWarnsOfColumnOrderAndEqualKeys(t *testing.T) {
+func TestInsertSelectWarnsOfColumnOrder(t *testing.T) {
 	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
 	c.script(createKeyspace + "CREATE SCHEMA s; CREATE TABLE s.t (k int, b int, a int); " +
 		"CREATE TABLE ks.t (k int PRIMARY KEY, b int, a int)")
-	const series = " FROM generate_series(1, 3) g"
 	c.warns(map[string]bool{
 		"INSERT INTO s.t SELECT * FROM ks.t":                 true,
 		"INSERT INTO s.t SELECT k, b, a FROM ks.t":           false,
 		"INSERT INTO s.t (k, b, a) SELECT k, a, b FROM ks.t": false,
 		"INSERT INTO ks.t SELECT k, a, b FROM ks.t":          true,
 		"INSERT INTO ks.t SELECT * FROM ks.t":                false,
-		"INSERT INTO ks.t (k, a) SELECT g, 1" + series:       false,
-		"INSERT INTO ks.t (k, a) SELECT 1, 1" + series:       false,
-		"INSERT INTO ks.t (k, a) SELECT g % 2, g" + series:   true,
-
-		"INSERT INTO ks.t (k, a) SELECT 1, g" + series + " ON CONFLICT DO NOTHING": false,
-		"CREATE TABLE ks.u PRIMARY KEY (k) AS SELECT 1 AS k, g" + series:           true,
 	})
 }
 

@@ -47,7 +47,7 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 		"(VALUES ('a')) hosts (h), LATERAL (SELECT at FROM t WHERE tags['host'] = h) s", "(SELECT DISTINCT at, v FROM t) s",
 	} {
 		c.refuses("SELECT count(*) FROM "+from+" GROUP BY time_bucket('1 day', at)", nil, "their rollups cannot answer")
-		c.warns("SELECT count(*) FROM "+from+" WHERE "+since(0), "this result leaves them out")
+		c.refuses("SELECT count(*) FROM "+from+" WHERE "+since(0), nil, "cannot use their rollups")
 	}
 	c.gives("SELECT sum(n) FROM (SELECT count(*) AS n FROM (SELECT DISTINCT time_bucket('1 day', at) AS d FROM t) s "+
 		"GROUP BY date_trunc('month', d)) months", "10")
@@ -57,26 +57,25 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 	c.gives(all+" AND at < '2000-01-01'", "0")
 	c.gives("SELECT (SELECT count(*) FROM t WHERE "+since(0)+")", "481")
 	correlated := "SELECT (SELECT count(*) FROM t WHERE tags['host'] = h AND " + since(0) + ") FROM (VALUES ('a')) hosts (h)"
-	c.gives(correlated, "96")
 	day := first.Format("'2006-01-02'")
-	for statement, want := range map[string]string{
-		correlated: "this result leaves them out",
-		all:        "",
-		"SELECT sum(v) OVER () FROM t WHERE " + since(0):                                       "this result leaves them out",
-		"SELECT count(*) FROM t WHERE at AT TIME ZONE 'Asia/Kolkata' >= " + day:                "divides a step",
-		"SELECT count(*) FROM t WHERE at AT TIME ZONE 'Europe/Berlin' >= " + day:               "",
-		"SELECT median(v) FROM t WHERE at::date = current_date GROUP BY extract(hour FROM at)": "",
-		"SELECT count(*) FROM t x":                                                     "this result leaves them out",
-		"SELECT count(*) FROM t":                                                       "this result leaves them out",
-		"SELECT median(v) FROM t WHERE " + since(0):                                    "this result leaves them out",
-		"SELECT avg(v) FROM t x WHERE v > 1 AND " + since(0):                           "this result leaves them out",
-		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(0):              "this result leaves them out",
-		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(9*24*time.Hour): "",
-		"SELECT avg(v) FROM t x WHERE " + since(time.Minute):                           "divides a step",
-		"SELECT median(v) FROM t WHERE " + since(9*24*time.Hour):                       "",
-		"SELECT v FROM t x WHERE " + since(0):                                          "",
+	for _, statement := range []string{
+		correlated, "SELECT sum(v) OVER () FROM t WHERE " + since(0), "SELECT median(v) FROM t WHERE " + since(0),
+		"SELECT avg(v) FROM t x WHERE v > 1 AND " + since(0), "SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(0),
 	} {
-		c.warns(statement, want)
+		c.refuses(statement, nil, "cannot use their rollups")
+	}
+	c.refuses("SELECT count(*) FROM t WHERE at AT TIME ZONE 'Asia/Kolkata' >= "+day, nil, "divides a step")
+	c.refuses("SELECT avg(v) FROM t x WHERE "+since(time.Minute), nil, "divides a step")
+	c.warns("SELECT count(*) FROM t x", "this result leaves them out")
+	c.warns("SELECT count(*) FROM t", "this result leaves them out")
+	for _, statement := range []string{
+		all, "SELECT count(*) FROM t WHERE at AT TIME ZONE 'Europe/Berlin' >= " + day,
+		"SELECT median(v) FROM t WHERE at::date = current_date GROUP BY extract(hour FROM at)",
+		"SELECT avg(v) FROM t WHERE tags = {'host': 'a'} AND " + since(9*24*time.Hour),
+		"SELECT median(v) FROM t WHERE " + since(9*24*time.Hour), "SELECT v FROM t x WHERE " + since(0),
+		"SELECT avg(v) FROM t x WHERE at >= time_bucket('1h', now() - interval '9 days')",
+	} {
+		c.warns(statement, "")
 	}
 	c.must("UPDATE t_1h SET v_max = NaN WHERE tags = {'host': 'a'} AND at = %d", first.UnixMilli()) // as an earlier release left it
 	c.refuses(all+" AND v <> 'NaN'", nil, "some of them include NaN")

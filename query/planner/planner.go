@@ -81,6 +81,11 @@ func (st *Statement) planForDriver() (*plan.Plan, error) {
 			return st.planSetLanguage(words[2:])
 		}
 	}
+	if err == nil {
+		if of := st.roundedAverage(p); of != nil {
+			return st.planAverage(of)
+		}
+	}
 	switch fallsBack := st.has(dialect.SQLFallback) && !st.has(dialect.SQLFirst); {
 	case st.SQLDisabled, st.Memory.Err() != nil:
 	case err != nil && fallsBack:

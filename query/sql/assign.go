@@ -86,7 +86,7 @@ func (b *binder) toColumn(e *eval.Expr, c *schema.Column) *eval.Expr {
 	if b.loose[e] && e.Op == eval.OpParam && c.Type.IsStoredArray() && b.has(dialect.PostgresInput) {
 		e = b.convert(e, types.NewArray(ColumnType(c).Elems[0])) // a list would be described to the client as json
 	}
-	e = fitted(b.convert(e, ColumnType(c)), c)
+	e = fitted(b.convert(b.exactTime(e, c), ColumnType(c)), c)
 	if !plan.NeedsOneFloat(b.written, c) {
 		return e
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // This file reads the expired part of a table with 'keep_rollup' from its rollup table. A GROUP BY of a function of the
-// time gets the rollups, or fails. Another aggregate with a condition on the time gets them, or a warning. One without
+// time gets the rollups, or fails, and so does another aggregate with a condition on the time. One without
 // is about the kept points, and says so in a warning.
 
 // longestKeep is how far before the cut-off a bound of the time is looked for.
@@ -127,10 +127,11 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 	case s.lacksExpired != "":
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	case !s.withRollups:
-		return plan.ExpiredWarning(s.Table, r.First, r.Last)
+		return eval.Must(plan.CheckExpired(s.Table, r.First, r.Last))
 	case r.First != math.MinInt64 && r.First%step != 0, r.Last < series.Cutoff() && (r.Last+1)%step != 0:
-		return []string{fmt.Sprintf("a bound of the time divides a step of the rollups of %s, whose points have expired; "+
-			"that step may be left out. Put the bounds on multiples of %s", s.Title(), s.Table.Options.Map("series")["rollup"])}
+		eval.FailAs(sqlstate.FeatureNotSupported, "a bound of the time divides a step of the rollups of %s, whose points "+
+			"have expired: put the bounds on multiples of %[2]s, as with time_bucket('%[2]s', …)",
+			s.Title(), s.Table.Options.Map("series")["rollup"])
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ func (b *writeBinder) insert() {
 	if key := b.t.HiddenKey(); key != nil {
 		b.w.FreshKeys = key.Default == "uuid()" && !slices.Contains(s.Columns, key)
 	}
+	given := len(s.Columns)
 	for _, c := range b.t.Columns {
 		if !slices.Contains(s.Columns, c) && (c.Default != "" || b.st.Table.Columns == nil && b.st.Query == nil && c.Kind < schema.Static) {
 			s.Columns, s.Values = append(s.Columns, c), append(s.Values, b.defaultOf(c))
@@ -35,13 +36,28 @@ func (b *writeBinder) insert() {
 	b.at = b.st.Table.At
 	s.Plan = b.planInsert(b.t, s.Columns)
 	b.w.Blind, b.w.Ordered = s, b.st.Query == nil
-	b.w.Unique = b.st.Conflict == nil && RefusesDuplicates(b.t)
+	generates := b.st.Conflict == nil && b.numbersKey(s, given)
+	s.Plan.Writes()[0].GeneratesKey = generates
+	b.w.Unique = b.st.Conflict == nil && RefusesDuplicates(b.t) || generates && b.t.Transactional()
 	if b.st.Conflict != nil || b.st.Returning != nil {
 		b.read()
 	}
 	if b.st.Conflict != nil {
 		b.conflict()
+	} else {
+		b.findEqualKeys(given)
 	}
+}
+
+// numbersKey reports whether a sequence gives a row a value of its key. The first columns of s are those that are given.
+func (b *writeBinder) numbersKey(s *RowStatement, given int) bool {
+	for i, c := range s.Columns {
+		isDefault := func(row []*syntax.Expr) bool { return syntax.IsDefault(b.source, row[i]) }
+		if plan.IsNumberedKey(b.t, c) && (i >= given || slices.ContainsFunc(b.st.Values, isDefault)) {
+			return true
+		}
+	}
+	return false
 }
 
 // RefusesDuplicates reports whether SQL's INSERT fails for a key that a table has already.
@@ -224,7 +240,7 @@ func (b *writeBinder) readBack(returned eval.Set) {
 	for i, c := range b.t.Columns {
 		if returned.Has(b.w.Current[i].Index) && b.inserted(c) == nil {
 			b.nameInserted()
-			b.w.Change = b.w.Blind
+			b.w.Change, b.w.Unique = b.w.Blind, b.w.Unique || b.w.GeneratesKey()
 			return
 		}
 	}

@@ -135,6 +135,7 @@ type binder struct {
 	inSchema  bool                    // the text is an expression of a table's schema
 	cqlInput  bool                    // the text is a view for which schema.HasCQLInput holds
 	timed     bool                    // it has asked for the time
+	exactFor  []exactParameter
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
@@ -221,6 +222,9 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})
+	}
+	for _, m := range b.exactFor {
+		b.plan.Markers[m.index].ExactFor = m.column
 	}
 	return nil
 }

@@ -52,8 +52,10 @@ func (b *writeBinder) byKey() bool {
 	for _, v := range values {
 		if v.column.Kind >= schema.Static {
 			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
-		} else if x := k.expr(v.Expr); !b.comparesAsStored(x, v.Expr, v.column) || b.mayMissKey(x, v) || !b.namesSameRows(x, v) {
+		} else if x := k.expr(v.Expr); !b.comparesAsStored(x, v.Expr, v.column) || !b.namesSameRows(x, v) {
 			return false
+		} else if st.Kind == "UPDATE" && !exact { // it creates its row
+			s.Values = append(s.Values, b.keyValue(b.exactTime(x, v.column), v.op, v.column))
 		} else if exact {
 			s.Values = append(s.Values, b.keyOrNull(x, v, &where[v.relation]))
 		} else {
@@ -97,7 +99,7 @@ type keyedValue struct {
 	relation int    // its place in WHERE
 }
 
-// keyValue converts what a key column is compared with. A bound that is finer than the column is rounded to one that
+// keyValue converts what a key column is compared with. A time is rounded as in a write, and a float to a bound that
 // selects the same rows.
 func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.Expr {
 	t := ColumnType(c)
@@ -109,11 +111,7 @@ func (b *writeBinder) keyValue(x *eval.Expr, op string, c *schema.Column) *eval.
 	case c.Type.Kind != types.Timestamp:
 		return b.convert(x, t)
 	}
-	floor, ceiling := eval.Bracket(b.convert(x, fineTypeOf(t)), t)
-	if op == "<" || op == ">=" {
-		return ceiling
-	}
-	return floor
+	return b.convert(b.convert(x, fineTypeOf(t)), t)
 }
 
 // keyOrNull is keyValue, but is NULL for a value that CQL would refuse and that no row meets. An integer bound of a wider
@@ -184,26 +182,10 @@ func (b *writeBinder) skipNulls(input operators.Node, written []keyedValue, valu
 	return input
 }
 
-// mayMissKey reports an equality with a time that may be finer than the key, and then matches no row. In the tables of
-// CQL a time that is not a literal names the row that an INSERT of it would write.
-func (b *writeBinder) mayMissKey(x *eval.Expr, v keyedValue) bool {
-	t := ColumnType(v.column)
-	if v.column.Type.Kind != types.Timestamp || v.op != "=" && v.op != "IN" {
-		return false
-	}
-	if x.Op == eval.OpValue {
-		x = b.convert(x, fineTypeOf(t))
-	}
-	if x.Op == eval.OpValue {
-		return x.Value.I[0]%1000 != 0
-	}
-	return dialect.StrictWrites.On(b.t)
-}
-
 func isRange(op string) bool { return op != "=" && op != "IN" && op != "CONTAINS" }
 
-// namesSameRows reports whether a condition of a DELETE on a key column selects in storage what it selects in SQL. As
-// in mayMissKey, a bind parameter names the row that an INSERT of it would write to a table of CQL.
+// namesSameRows reports whether a condition of a DELETE on a key column selects in storage what it selects in SQL. A
+// bind parameter names the row that an INSERT of it would write to a table of CQL.
 func (b *writeBinder) namesSameRows(x *eval.Expr, v keyedValue) bool {
 	t := v.column.Type
 	isFloat := eval.ClassOf(t) == eval.Floats
@@ -371,11 +353,6 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	return !slices.ContainsFunc(conjunctsOf(st.Where), func(e *syntax.Expr) bool {
 		if e.Kind != syntax.Call || len(e.Args) < 2 {
 			return true
-		}
-		if key := e.Args[0]; key.Kind == syntax.Name && (dialect.StrictWrites.On(w.Table) || e.Text != "=") {
-			if c, ok := w.Table.Column(key.Path[0]); ok && c.Type.Kind == types.Timestamp {
-				return true // CQL would drop the microseconds: see keyValue and mayMissKey
-			}
 		}
 		if e.Text == "CONTAINS" { // key IN $1
 			return !compares(e.Args[1], e.Args[0])

@@ -27,8 +27,9 @@ const (
 	ColumnIDBytes    = 8
 )
 
-// OptionDirect is nodedb's own option of Startup, for a client that is no driver: the shell. With the value "true", a
-// statement that CQL refuses may run as SQL, as over HTTP, and responses may have a custom payload with the keys below.
+// OptionDirect is nodedb's own option of Startup, for a client that is no driver: the shell, load and unload. With the
+// value "true", a statement that CQL refuses may run as SQL, as over HTTP, and responses may have a custom payload with
+// the keys below.
 const (
 	OptionDirect = "NODEDB_DIRECT"
 	// PayloadConfirmSQL comes with the refusal of a write that, as SQL, would change rows that no complete key names.

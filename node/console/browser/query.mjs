@@ -80,9 +80,8 @@ TRUNCATE stock`,
   await run('SELECT avg(change) FROM stock', /SQL engine/);
   assert.match((await column(1))[0], /^29\.66/);
   await page.getByLabel('Language').selectOption('auto');
-  await run('SELECT avg(change) FROM stock', /CQL engine\. 2 warnings/);
-  assert.deepEqual(await column(1), ['29']);
-  await result.getByText(/^Warning: Integer average/).waitFor();
+  await run('SELECT sum(change) FROM stock', /CQL engine\. 1 warning/);
+  await result.getByText(/^Warning: Aggregation query/).waitFor();
   await run(
     "SELECT flight FROM nyc.flights WHERE origin IN ('JFK', 'EWR') AND day = '2013-07-04' ORDER BY sched_dep_time",
     /rows/,

@@ -108,6 +108,9 @@ func (s *converter) cell(w *row, marker int, text string, quoted bool) *reject {
 	}
 	if w.null[marker] = v == nil; v != nil {
 		if r := &s.readings[marker]; r.Rounded(text, v) {
+			if s.layout.columns[marker].mergesRows(r.Type) {
+				return w.reject(name, text, finerKey)
+			}
 			s.reports = append(s.reports, func(f *formats.File) { f.Lost(name, line, text, r.Type, v) })
 		}
 		w.set(marker, v)

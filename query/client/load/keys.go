@@ -172,18 +172,18 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 		case err != nil:
 			return err
 		case bad == nil && keys.add(w, stmt):
-			return fmt.Errorf("the row in %s has the same primary key as an earlier row once stored%s, and would "+
+			return fmt.Errorf("the row in %s has the same primary key as an earlier row once stored, and would "+
 				"overwrite that row: add a column to --key (%s), or omit --key to number the rows%s",
-				keys.first, precisionHint(stmt), strings.Join(d.key, ", "), among(d.otherCandidates()))
+				keys.first, strings.Join(d.key, ", "), among(d.otherCandidates()))
 		}
 	}
 }
 
-func precisionHint(stmt *statement) string {
-	for i, c := range stmt.columns {
-		if c.isKey() && stmt.types[i] == types.TimestampType {
-			return " (timestamps have millisecond precision)"
-		}
-	}
-	return ""
+// finerKey is the reason for rejecting a row for which mergesRows holds.
+const finerKey = "the column keeps milliseconds and is part of the primary key, so a finer time could replace another " +
+	"row; round the times first, or load them into a table of a database"
+
+// mergesRows reports whether a value that has lost precision is a time in the primary key.
+func (c column) mergesRows(t *types.Type) bool {
+	return c.isKey() && t != formats.Microseconds && t.Contains(types.Timestamp)
 }

@@ -271,6 +271,7 @@ func (o *Options) complete() (name dbname.Table, err error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	o.Connect.Direct = true // a driver's times around 1970 are taken for milliseconds
 	if o.Connect.Timeout == 0 {
 		o.Connect.Timeout = DefaultTimeout
 	}

@@ -198,6 +198,9 @@ func (s *jsonSource) object(w *row, raw []byte) *reject {
 		}
 		if s.lost(marker, value, v) {
 			line, text := w.line, strings.Trim(textOf(value), `"`)
+			if s.columns[marker].mergesRows(s.readings[marker].Type) {
+				return w.reject(name, text, finerKey)
+			}
 			s.reports = append(s.reports, func(f *formats.File) { f.Lost(s.columns[marker].name, line, text, s.readings[marker].Type, v) })
 		}
 		if w.null[marker] = v == nil; v != nil {

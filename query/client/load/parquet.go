@@ -121,6 +121,9 @@ func (s *parquetSource) next() (*row, *reject, error) {
 		if err != nil {
 			return nil, w.reject(name, formats.TypedText(from, v), err.Error()), nil
 		}
+		if lost && s.layout.columns[marker].mergesRows(reading.Type) {
+			return nil, w.reject(name, formats.TypedText(from, v), finerKey), nil
+		}
 		if lost {
 			s.file.Lost(name, w.line, formats.TypedText(from, v), reading.Type, stored)
 		}

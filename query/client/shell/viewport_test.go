@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -110,7 +109,7 @@ func TestLanguageOutlastsAReconnect(t *testing.T) {
 	}
 }
 
-func TestOverflowOnALaterPageIsShownOnce(t *testing.T) {
+func TestAWarningOnALaterPageIsShownOnce(t *testing.T) {
 	f := newFake(t)
 	one := [][]any{{"1"}}
 	f.pages("SELECT", columns("k", types.IntType), one, one, one)
@@ -118,11 +117,11 @@ func TestOverflowOnALaterPageIsShownOnce(t *testing.T) {
 	f.answers["SELECT"] = func(p *wire.Params) (*wire.Result, error) {
 		res, err := pages(p)
 		if p.PageState != nil {
-			res.Warnings = []string{plan.WrapWarningPrefix + "sum()"}
+			res.Warnings = []string{"Read 1001 tombstones"}
 		}
 		return res, err
 	}
-	if _, _, stderr := run(t, f, Options{Execute: "SELECT"}); stderr != "Warning: Integer overflow: sum()\n" {
+	if _, _, stderr := run(t, f, Options{Execute: "SELECT"}); stderr != "Warning: Read 1001 tombstones\n" {
 		t.Errorf("stderr %q", stderr)
 	}
 }

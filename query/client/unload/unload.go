@@ -103,6 +103,7 @@ func Run(ctx context.Context, o Options, out io.Writer) (Summary, error) {
 		o.Parallel = DefaultParallel
 	}
 	o.To.Consistency = localQuorum
+	o.To.Connect.Direct = true // a query has the result that it has in the shell
 	s, err := session.Open(ctx, o.To)
 	if err != nil {
 		return Summary{}, err

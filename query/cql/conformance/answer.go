@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -277,10 +276,7 @@ func describe(columns []wire.Column) string {
 
 func (a *answer) result(res *wire.Result) error {
 	for _, w := range res.Warnings {
-		// Cassandra is silent about inexact integers. Leaving the warning out keeps the value under comparison.
-		if !plan.IsIntegerWarning(w) {
-			a.line("warning: %s", w)
-		}
+		a.line("warning: %s", w)
 	}
 	switch res.Kind {
 	case wire.KindVoid:

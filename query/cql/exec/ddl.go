@@ -66,6 +66,10 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 	if err := checkSequenceOption(before, &ch); err != nil {
 		return nil, err
 	}
+	unchecked, err := r.checkRowsForView(&ch)
+	if err != nil {
+		return nil, err
+	}
 	target, warning, err := r.storeAndChange(&ch)
 	if duplicate, ok := errors.AsType[*constraints.DuplicateError](err); ok {
 		return nil, r.constraints().BuildFailed(duplicate)
@@ -79,7 +83,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 		warning = strings.TrimSpace(warning + " " + fixed)
 	}
-	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch),
+	res.Warnings = nonEmpty(warning, unchecked, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch),
 		before.ConsumerWarning(&ch, r.x.Catalog()),
 		exactMatchWarning(r.x.Catalog(), &ch))
 	return res, nil

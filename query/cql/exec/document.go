@@ -75,3 +75,11 @@ func (r *Result) DriverRows(m *budget.Meter) ([]byte, error) {
 	}
 	return rows, nil
 }
+
+// checkMicros refuses a driver's milliseconds for a timestamp of a database.
+func (r *request) checkMicros(marker *plan.ColumnSpec, value []byte) error {
+	if !r.params.FromDriver {
+		return nil
+	}
+	return plan.CheckMicros(marker.Name, marker.Type, value)
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
+	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -78,6 +79,8 @@ type Params struct {
 
 	// NeedsRow says that the client could take an empty page for the end of the result.
 	NeedsRow bool
+	// FromDriver says that a CQL driver has encoded the values, which may send milliseconds for any timestamp.
+	FromDriver bool
 	// FixedColumns is that of the client's session. The engine sets it.
 	FixedColumns bool
 	// Warned belongs to the client's connection. If it is nil, each execution gives all warnings.
@@ -342,6 +345,8 @@ type request struct {
 	stamp  int64       // of the request's writes; 0: not taken yet
 	rows   []row.Entry // room of the rows of its first mutation
 
+	generated []txn.Read // of the rows that must not exist: see noteGeneratedKey
+
 	increments uint64 // of counters; each has a number
 	attempts   *attempts
 	move       *constraints.Move // that its last evaluation has decided on; nil: none
@@ -412,7 +417,7 @@ func (r *request) run() (*Result, error) {
 // bind takes a statement's values: checked against the markers' types, and canonical.
 func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []string) error {
 	r.openMemory()
-	r.env.Sources, r.env.Warnings = r.sources(), &r.warnings
+	r.env.Sources = r.sources()
 	if p.Calls {
 		r.env.Ended = r.ctx.Done()
 	}
@@ -441,6 +446,9 @@ func (r *request) bind(p *plan.Plan, values [][]byte, unset []bool, names []stri
 		}
 		if err := m.Type.Validate(v); err != nil {
 			return p.Places[i].Errorf("Invalid value of type %s: %v", m.Type, err)
+		}
+		if err := r.checkMicros(m, v); err != nil {
+			return err
 		}
 		if len(v) == 0 || len(m.Type.Elems) == 0 {
 			continue

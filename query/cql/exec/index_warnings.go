@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -23,20 +22,4 @@ func exactMatchWarning(after *schema.Catalog, ch *schema.Change) string {
 		}
 	}
 	return ""
-}
-
-// warnIfLeftOutOfViews warns of written rows that have no valid key in a materialized view.
-func (m *mutator) warnIfLeftOutOfViews(key []byte, rows []row.Entry) {
-	t := m.w.Table
-	for _, v := range t.Views {
-		leftOut := func(e row.Entry) bool { return v.LeavesOut(t, key, e, m.r.env.Now) }
-		if !slices.ContainsFunc(rows, leftOut) {
-			continue
-		}
-		warning := fmt.Sprintf("A row was written to table %s, but materialized view %s does not show it: its key in the view "+
-			"is empty, or longer than %d bytes", t.Name, v.Name, schema.MaxKey)
-		if !slices.Contains(m.r.warnings, warning) {
-			m.r.warnings = append(m.r.warnings, warning)
-		}
-	}
 }

@@ -36,7 +36,9 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		if values[col], err = r.bound.FromJSON(&r.env, col.Type, raw); err != nil {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}
-		r.cautionMillis(col.Name, col.Type, values[col])
+		if plan.NeedsExactTimes(w.Table, col) && plan.HasFinerTime(raw) {
+			return nil, plan.FinerTimeError(col.Name)
+		}
 		if plan.NeedsOneFloatInCQL(r.x.Catalog(), w.Table, col) {
 			values[col] = plan.KeyForm(col.Type, values[col])
 		}
@@ -53,6 +55,7 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		return nil, err
 	}
 	out.TTL, out.Timestamp = w.TTL, w.Timestamp
+	out.GeneratesKey = out.GeneratesKey && w.If == nil
 	return out, nil
 }
 

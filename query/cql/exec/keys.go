@@ -21,7 +21,9 @@ func (m *mutator) finishKeys(key []byte, rows []row.Entry) error {
 			return err
 		}
 	}
-	m.warnIfLeftOutOfViews(key, rows)
+	if err := m.checkViewKeys(key, rows); err != nil {
+		return err
+	}
 	if !t.HasSpellings() || m.w.Remove != plan.RemoveNothing {
 		return nil
 	}

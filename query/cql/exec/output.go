@@ -148,7 +148,11 @@ func (o *output) openGroup(prefix []byte) {
 
 func (o *output) closeGroup() error {
 	for i := range o.accumulators {
-		o.env.Aggregates[i] = o.accumulators[i].Result(o.env, "sum")
+		value, err := o.accumulators[i].Result("sum")
+		if err != nil {
+			return err
+		}
+		o.env.Aggregates[i] = value
 	}
 	o.open = false
 	return o.emit(o.groupOrder)

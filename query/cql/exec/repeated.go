@@ -117,10 +117,9 @@ func (x *repeatedInsert) bind(item *BatchItem) bool {
 	for i, v := range item.Values {
 		t := markers[i].Type
 		anyBits := len(v) == 8 && (t.Kind == types.Double || t.Kind == types.Bigint)
-		if !anyBits && t.Validate(v) != nil {
+		if !anyBits && t.Validate(v) != nil || x.r.checkMicros(&markers[i], v) != nil {
 			return false
 		}
-		x.r.cautionMillis(markers[i].Name, t, v)
 	}
 	x.r.env.Values, x.r.env.Unset = item.Values, item.Unset
 	return true

@@ -407,6 +407,7 @@ func (b *batchInRounds) runUnlogged(plain []coordinator.Write) error {
 	done, err := txn.InParallel(parts, maxRounds, func(i int) error {
 		r := &request{x: b.r.x, ctx: b.r.ctx, params: b.r.params, trace: b.r.trace}
 		if i == len(groups) {
+			r.generated = b.r.generated
 			return r.send(&coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: plain, Trace: r.trace})
 		}
 		r.openMemory()

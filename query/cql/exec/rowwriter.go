@@ -138,8 +138,9 @@ func (w *RowWriter) build(dst []coordinator.Write, b Bound) ([]coordinator.Write
 // Check returns the error with which a row would be refused, and writes nothing.
 func (w *RowWriter) Check(b Bound) error {
 	var room [1]coordinator.Write
+	generated := w.builder.generated
 	_, err := w.build(room[:0], b)
-	w.builder.stamp = 0
+	w.builder.stamp, w.builder.generated = 0, generated
 	return err
 }
 
@@ -203,13 +204,15 @@ type rowRequest struct {
 	rows      int64
 	bytes     int
 	statement string
-	sorted    bool // see rowsorter.go
+	generated []txn.Read // see noteGeneratedKey
+	sorted    bool       // see rowsorter.go
 }
 
 // takePending returns the pending rows once they may be sent. It takes a slot, if the writer has any.
 func (w *RowWriter) takePending() (rowRequest, error) {
 	next := rowRequest{writes: w.pending, rows: int64(w.rows), bytes: w.bytes, statement: w.builder.statement()}
 	w.pending, w.rows, w.bytes = nil, 0, 0
+	next.generated, w.builder.generated = w.builder.generated, nil
 	if err := w.err(); err != nil || next.rows == 0 {
 		return next, err
 	}
@@ -285,6 +288,11 @@ func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 	}
 	if w.Unique && len(writes) > 0 {
 		return w.insertNew(r, writes)
+	}
+	if r.generated = next.generated; r.generated != nil {
+		if err := r.checkGeneratedKeys(); err != nil {
+			return err
+		}
 	}
 	if writes, err = txn.MergeWrites(writes); err != nil {
 		return err

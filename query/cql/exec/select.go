@@ -53,7 +53,9 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 		return nil, err
 	}
 	w.warnOfTombstones()
-	w.warnOfExpired()
+	if err := w.checkExpired(); err != nil {
+		return nil, err
+	}
 	w.warnOfStaleMarks()
 	res := &Result{}
 	w.result(res)

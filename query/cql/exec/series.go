@@ -31,15 +31,19 @@ func (m *mutator) checkPoints(rows []row.Entry) error {
 	return nil
 }
 
-// warnOfExpired tells the client of an aggregate that reaches into the expired time of a series table.
-func (w *walk) warnOfExpired() {
+// checkExpired applies plan.CheckExpired to a client's aggregate of a series table.
+func (w *walk) checkExpired() error {
 	t := w.sel.Table
-	if t.Series == nil || !w.sel.Grouped {
-		return
+	if t.Series == nil || !w.sel.Grouped || !w.r.plan.Written {
+		return nil
 	}
-	if first, last, ok := timesOf(&w.r.env, w.sel.Where); ok {
-		w.r.warnings = append(w.r.warnings, plan.ExpiredWarning(t, first, last)...)
+	first, last, ok := timesOf(&w.r.env, w.sel.Where)
+	if !ok {
+		return nil
 	}
+	warnings, err := plan.CheckExpired(t, first, last)
+	w.r.warnings = append(w.r.warnings, warnings...)
+	return err
 }
 
 // timesOf returns the ticks that a WHERE clause of a series table selects, if there are any.

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file holds a client's CQL to the rules of SQL's tables. Single statements, batches, lightweight transactions and
@@ -252,15 +251,5 @@ func (r *request) cautionBound() {
 	r.warnings = p.AppendWarnings(r.warnings, plan.WarnAlways)
 	if !p.Rules.Has(dialect.NoUpserts) {
 		r.warnings = p.AppendWarnings(r.warnings, plan.WarnOverwrite)
-	}
-	for i, v := range r.env.Values {
-		r.cautionMillis(p.Markers[i].Name, p.Markers[i].Type, v)
-	}
-}
-
-// cautionMillis warns if a client gives milliseconds to a timestamp of a database.
-func (r *request) cautionMillis(name string, t *types.Type, value []byte) {
-	if t.HasMicros() && r.bound != nil && r.bound.Written {
-		r.caution(plan.MillisWarning(name, t, value))
 	}
 }

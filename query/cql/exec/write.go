@@ -86,6 +86,11 @@ func (r *request) send(req *coordinator.WriteRequest) error {
 	if len(req.Writes)+len(req.Points) == 0 {
 		return nil // only unset values: nothing to write
 	}
+	if r.generated != nil {
+		if err := r.checkGeneratedKeys(); err != nil {
+			return err
+		}
+	}
 	w := r.x.newWaiter()
 	r.x.cluster.Write(r.ctx, req, w.onWrite)
 	_, err := w.wait()
@@ -140,6 +145,7 @@ func (m *mutator) append(dst []coordinator.Write, p plan.Partition) ([]coordinat
 	if mutation.Header == nil && len(mutation.Rows) == 0 {
 		return dst, nil
 	}
+	m.noteGeneratedKey(p, &mutation)
 	m.warnOfRemains(p)
 	m.warnOfSoleHint(p)
 	size := mutation.Size()
@@ -421,9 +427,6 @@ func (m *mutator) cell(c *plan.Cell) error {
 		m.b.Add(m.dead(id, nil))
 		return nil
 	}
-	if c.Value.Op == plan.OpCall { // literals and bind parameters were checked before
-		m.r.cautionMillis(c.Column.Name, c.Column.Type, v)
-	}
 	m.guardItems(c.Column, v)
 	m.put(c.Column, nil, v)
 	m.guardCollected(c.Column)
@@ -442,7 +445,11 @@ func (m *mutator) increment(c *plan.Cell, v []byte) error {
 		}
 		by = -by
 	}
-	by *= int64(m.repeats + 1)
+	times := int64(m.repeats + 1)
+	if by*times/times != by {
+		return c.Value.Errorf("Integer overflow: adding %d for each of %d rows is out of range for a counter", by, times)
+	}
+	by *= times
 	m.r.increments++
 	m.b.Add(row.Cell{Column: c.Column.ID, Kind: row.Counter, Value: row.AppendShard(nil, row.Increment(m.r.increments, m.stamp, by))})
 	return nil

@@ -81,8 +81,8 @@ type Accumulator struct {
 	seen  bool
 	state []byte // of AggUser
 	value []byte // min, max, first: a copy
-	sum   int64  // of integers up to bigint; wraps around, as Cassandra's does
-	high  int64  // the high half of sum, for an avg that cannot overflow
+	sum   int64  // of integers up to bigint: the low half
+	high  int64  // the high half of sum
 	float float64
 	lost  float64  // what Kahan's summation has to make up for
 	plain float64  // the simple sum: right where infinities are in it
@@ -221,30 +221,27 @@ func (s *Accumulator) addBig(v *big.Int, scale int32) {
 
 func pow10(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 
-// Result gives the group's value; nil is null. It may alias the accumulator. A sum that wrapped around is noted in env,
-// with the name of the function that asked for it.
-func (s *Accumulator) Result(env *Env, function string) []byte {
+// Result gives the group's value; nil is null. It may alias the accumulator. An error names the given function.
+func (s *Accumulator) Result(function string) ([]byte, error) {
 	switch s.a.Kind {
 	case AggSum:
-		s.checkSum(env, function)
-	case AggAvg:
-		s.checkAverage(env)
+		return s.number(), s.checkSum(function)
 	case AggUser:
-		return s.state
+		return s.state, nil
 	case AggCountRows, AggCount:
-		return types.AppendInt64(nil, s.count)
+		return types.AppendInt64(nil, s.count), nil
 	case AggMin, AggMax:
 		if !s.seen {
-			return nil
+			return nil, nil
 		}
-		return notNil(s.value)
+		return notNil(s.value), nil
 	case AggFirst:
 		if s.count == 0 {
-			return nil
+			return nil, nil
 		}
-		return notNil(s.value)
+		return notNil(s.value), nil
 	}
-	return s.number()
+	return s.number(), nil
 }
 
 // number is a sum or average in the argument's own type.

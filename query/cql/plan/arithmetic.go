@@ -63,6 +63,11 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 		return nil, at(e, "the '%c' operation is not supported between %s and %s", e.Op, cql.ColumnName(e.Left), cql.ColumnName(e.Right))
 	}
 	x.Func = &Function{Name: x.Name, Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
+		if isBounded(left.Type) && isBounded(right.Type) {
+			if err := x.checkOperation(e.Op, types.Integer(args[0]), types.Integer(args[1])); err != nil {
+				return nil, err
+			}
+		}
 		mark := env.Scratch.Used()
 		if err := env.Charge(len(args[0]) + len(args[1])); err != nil { // texts are joined
 			return nil, err
@@ -87,11 +92,7 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 	case rank(a) > 0 && rank(b) > 0:
 		t := resultType(a, b)
 		x.Type = unitOfResult(t, op, a, b)
-		return func(env *Env, l, r []byte) ([]byte, error) {
-			left, right := widen(a, l), widen(b, r)
-			env.checkOperation(op, t, left.i, right.i)
-			return calculate(op, t, left, right)
-		}
+		return func(_ *Env, l, r []byte) ([]byte, error) { return calculate(op, t, widen(a, l), widen(b, r)) }
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
 		return shiftOperator(x, op, a)
 	case op == '+' && a.IsText() && b.IsText():
@@ -179,9 +180,8 @@ func (c *compiler) negate(e *cql.Negate, want *types.Type) (*Expr, error) {
 	if rank(v.Type) == 0 {
 		return nil, at(e, "the '-' operation is not supported on %s of type %s", cql.ColumnName(e.Value), v.Type)
 	}
-	f := &Function{Name: "-", Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
-		env.checkOperation('-', x.Type, 0, widen(x.Type, args[0]).i)
-		return negated(x.Type, args[0]), nil
+	f := &Function{Name: "-", Call: func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
+		return negated(x.Type, args[0]), x.checkOperation('-', 0, widen(x.Type, args[0]).i)
 	}}
 	return &Expr{Op: OpCall, Type: v.Type, Func: f, Args: []*Expr{v}, Name: "-"}, nil
 }

@@ -80,8 +80,8 @@ func castOf(from, to *types.Type) *Function {
 			return from.AppendText([]byte{}, args[0]), nil
 		}
 	case rank(from) > 0 && rank(to) > 0 && to.Kind != types.Counter:
-		f.Call = func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
-			return castNumber(to, castOperand(from, to, args[0]))
+		f.Call = func(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
+			return e.castNumber(to, castOperand(from, to, args[0]))
 		}
 	case to.Kind == types.Timestamp && (from.Kind == types.Timeuuid || from.Kind == types.Date), to.Kind == types.Date && (from.Kind == types.Timeuuid || from.Kind == types.Timestamp):
 		f.Call = func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
@@ -117,7 +117,8 @@ func castOperand(from, to *types.Type, v []byte) number {
 	return widen(from, v)
 }
 
-func castNumber(to *types.Type, n number) ([]byte, error) {
+// castNumber converts the result of the expression's function. An integer type drops the fraction.
+func (e *Expr) castNumber(to *types.Type, n number) ([]byte, error) {
 	switch to.Kind {
 	case types.Float, types.Double:
 		return appendFloat(to, n.float()), nil
@@ -137,13 +138,12 @@ func castNumber(to *types.Type, n number) ([]byte, error) {
 		if d, ok := n.decimal(); ok {
 			return types.AppendVarint(nil, whole(d)), nil
 		}
-		return types.AppendVarint(nil, big.NewInt(n.integer())), nil // Java goes through long there
+	default:
+		if v, ok := n.integer(); ok && fitsInteger(to, v) {
+			return appendInteger(to, v), nil
+		}
 	}
-	v := n.integer()
-	if n.kind == 'f' && to.Kind != types.Bigint { // Java goes through int
-		v = min(max(v, math.MinInt32), math.MaxInt32)
-	}
-	return appendInteger(to, v), nil
+	return nil, overflow(e, e.Func.Name+"()", to, "Use a type that holds it, such as double")
 }
 
 // whole cuts a decimal's fraction off.
@@ -154,23 +154,14 @@ func whole(d types.DecimalValue) *big.Int {
 	return new(big.Int).Quo(d.Unscaled, pow10(d.Scale))
 }
 
-// integer converts as Java does: floats saturate and NaN is 0, big numbers keep their low bits.
-func (n number) integer() int64 {
+// integer drops the fraction. It reports false if the rest is no number of 64 bits.
+func (n number) integer() (int64, bool) {
 	switch n.kind {
 	case 'f':
-		switch {
-		case n.f != n.f:
-			return 0
-		case n.f >= math.MaxInt64:
-			return math.MaxInt64
-		case n.f <= math.MinInt64:
-			return math.MinInt64
-		}
-		return int64(n.f)
+		return int64(n.f), n.f >= math.MinInt64 && n.f < math.MaxInt64
 	case 'd':
 		v := whole(types.DecimalValue{Unscaled: n.big, Scale: n.scale})
-		low := new(big.Int).And(v, new(big.Int).SetUint64(math.MaxUint64))
-		return int64(low.Uint64())
+		return v.Int64(), v.IsInt64()
 	}
-	return n.i
+	return n.i, true
 }

@@ -73,7 +73,7 @@ func (c *compiler) untyped(e cql.Expr, want *types.Type, name string) (*Expr, er
 		}
 		return nil, at(e, "Type error: cannot assign result of %s (type %s) to %s (type %s)", e, x.Type, name, want)
 	}
-	return inUnitOf(want, x), nil
+	return c.notMillis(want, inUnitOf(want, x)), nil
 }
 
 // computed compiles what has a type of its own. want is a hint only.
@@ -148,7 +148,7 @@ func (c *compiler) constant(e *cql.Constant, want *types.Type, name string) (*Ex
 			return nil, at(e, "Cannot infer type for term %s: add a type hint, as in (int) null", e)
 		}
 	}
-	x := &Expr{Op: OpConst, Type: want, Name: name}
+	x := &Expr{Op: OpConst, Type: want, Name: name, rounded: losesDigits(e, want)}
 	if e.Type == cql.Null {
 		return x, nil
 	}
@@ -336,7 +336,8 @@ func (c *compiler) fold(x *Expr) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Expr{Op: OpConst, Type: x.Type, Value: v, Name: x.Name}, nil
+	rounded := slices.ContainsFunc(x.Args, func(a *Expr) bool { return a.rounded })
+	return &Expr{Op: OpConst, Type: x.Type, Value: v, Name: x.Name, rounded: rounded}, nil
 }
 
 // inferLiteral finds the type of a literal where nothing else tells: from the first element that has a type of its own, else from the first.

@@ -71,7 +71,7 @@ func (n number) exact() types.DecimalValue {
 	return types.DecimalValue{Unscaled: big.NewInt(n.i)}
 }
 
-// negated keeps a decimal's scale, and the sign of a float's zero. The least integer is its own opposite.
+// negated keeps a decimal's scale, and the sign of a float's zero.
 func negated(t *types.Type, v []byte) []byte {
 	n := widen(t, v)
 	switch {
@@ -149,7 +149,7 @@ func operateFloats(op byte, a, b float64) float64 {
 	return math.Mod(a, b)
 }
 
-// integers wrap around, as Java's do.
+// integers returns the low 64 bits of a result: see Expr.checkOperation.
 func integers(op byte, a, b int64) (int64, error) {
 	switch op {
 	case '+':

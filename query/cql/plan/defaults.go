@@ -129,6 +129,7 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 			return nil, at(place, "%v", err)
 		}
 		c.plan.Needs = append(c.plan.Needs, DefaultNeeds(c.schema, w.Table, col)...)
+		w.GeneratesKey = w.GeneratesKey || IsNumberedKey(w.Table, col)
 		keys = w.give(keys, col, c.withOneFloat(x, col), place)
 	}
 	return keys, nil

@@ -42,8 +42,6 @@ type Env struct {
 	References [][]byte // values of a transaction's LETs
 	// ExactFloats are those of ChangedFloats that keep their bytes, because they name a stored key.
 	ExactFloats []*Expr
-	// Warnings are those of the request, or nil if nobody reads them.
-	Warnings *[]string
 	// Room, where it is not nil, is memory that keys and rows are appended to which otherwise would have memory of their own.
 	Room []byte
 	// Scratch and Retained are charged by Charge and Retain; nil: there is no limit.

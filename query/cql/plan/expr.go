@@ -43,6 +43,8 @@ type Expr struct {
 
 	at    cql.Pos // where it stands in the text; zero when it has no place there
 	about string  // what errors call a marker: marker 2 (column pk)
+
+	rounded bool // a constant has a timestamp that was written with digits below a millisecond
 }
 
 // Constant reports whether the value doesn't depend on markers, rows, time or chance.

@@ -146,18 +146,20 @@ func init() {
 			make: func(args []*types.Type) *Function {
 				t := args[0]
 				return &Function{Result: result(t), nullElements: true,
-					Call: func(env *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(env, t, args[0]), nil }}
+					Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) { return call(t, args[0]) }}
 			},
 		})
 	}
 	lists := []types.Kind{types.List, types.Set}
 	element := func(t *types.Type) *types.Type { return t.Elems[0] }
 	collection("map_keys", "map", "a map", []types.Kind{types.Map}, false, func(t *types.Type) *types.Type { return types.NewSet(t.Elems[0], false) },
-		func(_ *Env, t *types.Type, v []byte) []byte { return everySecond(t, v, 0) })
+		func(t *types.Type, v []byte) ([]byte, error) { return everySecond(t, v, 0), nil })
 	collection("map_values", "map", "a map", []types.Kind{types.Map}, false, func(t *types.Type) *types.Type { return types.NewList(t.Elems[1], false) },
-		func(_ *Env, t *types.Type, v []byte) []byte { return everySecond(t, v, 1) })
+		func(t *types.Type, v []byte) ([]byte, error) { return everySecond(t, v, 1), nil })
 	collection("collection_count", "collection", "a collection", []types.Kind{types.List, types.Set, types.Map}, false, func(*types.Type) *types.Type { return types.IntType },
-		func(_ *Env, _ *types.Type, v []byte) []byte { return types.AppendInt32(nil, int32(types.Count(v))) })
+		func(_ *types.Type, v []byte) ([]byte, error) {
+			return types.AppendInt32(nil, int32(types.Count(v))), nil
+		})
 	for name, kind := range map[string]AggKind{"min": AggMin, "max": AggMax} {
 		collection("collection_"+name, "numeric_set_or_list", "a set or list", lists, false, element, aggregated(kind))
 	}
@@ -167,7 +169,7 @@ func init() {
 }
 
 // collectionCall computes a function of the collection v, which has the type t.
-type collectionCall func(env *Env, t *types.Type, v []byte) []byte
+type collectionCall func(t *types.Type, v []byte) ([]byte, error)
 
 // everySecond gives a map's keys (0) or values (1) as a set or list.
 func everySecond(t *types.Type, v []byte, which int) []byte {
@@ -182,17 +184,17 @@ func everySecond(t *types.Type, v []byte, which int) []byte {
 
 // aggregated computes an aggregate over a collection's elements.
 func aggregated(kind AggKind) collectionCall {
-	return func(env *Env, t *types.Type, v []byte) []byte {
+	return func(t *types.Type, v []byte) ([]byte, error) {
 		arg := &Expr{Op: OpConst, Type: t.Elems[0]}
 		var sum Accumulator
 		sum.Reset(&Aggregate{Kind: kind, Arg: arg, Type: t.Elems[0]})
 		for it := t.Elements(v); it.Next(); {
 			arg.Value = it.Value()
-			if err := sum.Add(&Env{}); err != nil { // a constant has no error
-				return nil
+			if err := sum.Add(&Env{}); err != nil {
+				return nil, err
 			}
 		}
-		return sum.Result(env, "collection_sum")
+		return sum.Result("collection_sum")
 	}
 }
 

@@ -43,11 +43,11 @@ func registerMath(name string, double func(float64) float64, decimal func(*apd.C
 			case n.kind == 'i' && name == "round":
 				return v, nil
 			case n.kind == 'i' && name == "abs":
-				return appendInteger(t, max(n.i, -n.i)), nil
+				return appendInteger(t, max(n.i, -n.i)), e.checkOperation('-', 0, n.i)
 			case n.kind == 'i':
-				return castNumber(t, number{kind: 'f', f: double(float64(n.i))})
+				return e.castNumber(t, number{kind: 'f', f: double(float64(n.i))})
 			case n.kind == 'f' && name == "round":
-				return appendFloat(t, javaRound(t, n.f)), nil
+				return appendFloat(t, javaRound(n.f)), nil
 			case n.kind == 'f':
 				f := double(n.f)
 				if n.f == n.f {
@@ -75,16 +75,13 @@ func canonicalNaN(f float64) float64 {
 	return f
 }
 
-// javaRound rounds halves up, through a long or an int, as Math.round.
-func javaRound(t *types.Type, f float64) float64 {
-	r := math.Floor(f + 0.5)
-	switch {
-	case f != f:
-		return 0
-	case t.Kind == types.Float:
-		return min(max(r, math.MinInt32), math.MaxInt32)
+// javaRound rounds halves up, as Math.round. Unlike that, it has no limit, and keeps NaN.
+func javaRound(f float64) float64 {
+	const noFractions = 1 << 52 // from here on, adding a half would round
+	if math.Abs(f) >= noFractions {
+		return f
 	}
-	return min(max(r, math.MinInt64), math.MaxInt64)
+	return math.Floor(f + 0.5)
 }
 
 // decimalMath computes a function of a decimal; problem says why there is no result.

@@ -1,8 +1,9 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
-	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -10,11 +11,14 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/datetime"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file converts between CQL's timestamps, which count milliseconds, and those of a database (types.MicrosType).
 // An integer without a unit is never converted: in a database's column it counts microseconds.
+// One that plainly counts milliseconds is refused.
 
 // inUnitOf returns x in the unit of want, if both are times.
 func inUnitOf(want *types.Type, x *Expr) *Expr {
@@ -95,7 +99,7 @@ func acceptsLiteral(t *types.Type, kind cql.ConstantKind) bool {
 func (p *Plan) finishMicros(x *Expr, e *cql.Constant) {
 	p.QuotesMicros = p.QuotesMicros || e.Type == cql.String
 	if _, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
-		p.Warn(WarnAlways, MillisWarning(x.Name, x.Type, x.Value))
+		p.millis = cmp.Or(p.millis, CheckMicros(x.Name, x.Type, x.Value))
 	}
 	x.Value = p.inZone(x.Type, e.Text, x.Value)
 }
@@ -114,6 +118,9 @@ func (p *Plan) inZone(t *types.Type, text string, inUTC []byte) []byte {
 // FromJSON is Env.FromJSON in the statement's time zone.
 func (p *Plan) FromJSON(env *Env, t *types.Type, text []byte) ([]byte, error) {
 	v, err := env.FromJSON(t, text)
+	if err == nil {
+		err = CheckJSONMicros("the JSON", t, text, v)
+	}
 	if err != nil || len(v) == 0 || !t.HasMicros() || p.Settings.Zone() == time.UTC {
 		return v, err
 	}
@@ -176,22 +183,58 @@ func storedLiteral(text string, t *types.Type, value []byte) string {
 	return text
 }
 
-// Between these bounds, milliseconds are the years 1973 to 2286, and microseconds are January to April of 1970.
-const leastMillis, mostMillis = 1e11, 1e13
+// Between these bounds and their opposites, milliseconds are the years 1653 to 2286, except for 23 days around the start
+// of 1970. Microseconds are September 1969 to April 1970.
+const leastMillis, mostMillis = 1e9, 1e13
 
-// MillisWarning returns a warning if a valid value has a database's timestamp that plainly counts milliseconds, or "".
-func MillisWarning(name string, t *types.Type, value []byte) string {
-	switch {
-	case len(value) == 0 || !t.HasMicros():
-	case !t.IsMicros():
+// CheckMicros refuses a valid value that has a database's timestamp which plainly counts milliseconds, as those of CQL
+// drivers do. It is for values that a client has given as numbers.
+func CheckMicros(name string, t *types.Type, value []byte) error {
+	if len(value) == 0 || !t.HasMicros() {
+		return nil
+	}
+	if !t.IsMicros() {
 		for it := t.Elements(value); it.Next(); {
-			if warning := MillisWarning(name, it.Type(), it.Value()); warning != "" {
-				return warning
+			if err := CheckMicros(name, it.Type(), it.Value()); err != nil {
+				return err
 			}
 		}
-	case leastMillis <= types.Int64(value) && types.Int64(value) < mostMillis:
-		return fmt.Sprintf("The value of %s is a time in 1970, and looks like milliseconds. A timestamp of a database "+
-			"counts microseconds: multiply the number by 1000", Shorten(name))
+		return nil
 	}
-	return ""
+	if n := types.Int64(value); leastMillis <= max(n, -n) && max(n, -n) < mostMillis {
+		return wire.Errorf(wire.CodeInvalid, "The number %d for %s looks like milliseconds, but a timestamp of a database "+
+			"counts microseconds. Multiply it by 1000, or give the time as text: '%s', or from_json(?)",
+			n, Shorten(name), time.UnixMilli(n).UTC().Format(time.RFC3339Nano)).WithState(sqlstate.DatetimeFieldOverflow)
+	}
+	return nil
+}
+
+// CheckJSONMicros is CheckMicros for a value that was read from JSON, which has times as numbers or as texts with dates.
+func CheckJSONMicros(name string, t *types.Type, text, value []byte) error {
+	if !t.HasMicros() || dateInText.Match(text) {
+		return nil
+	}
+	return CheckMicros(name, t, value)
+}
+
+var dateInText = regexp.MustCompile(`\d-\d`)
+
+// refuseMillis returns the error of the statement's first literal that CheckMicros refuses. A definition may have such a
+// number, because the catalog keeps times as numbers: see storedLiteral.
+func (p *Plan) refuseMillis() error {
+	if _, defines := p.Body.(*Change); defines {
+		return nil
+	}
+	return p.millis
+}
+
+// notMillis applies CheckMicros to a plain number that a client's statement computes for a database's timestamp.
+func (c *compiler) notMillis(want *types.Type, x *Expr) *Expr {
+	if want == nil || !want.IsMicros() || x.Type.IsMicros() || x.Op != OpCall || !c.schema.Written {
+		return x
+	}
+	f := &Function{Name: x.Name, Monotonic: true, Call: func(_ *Env, _ *Expr, args [][]byte) ([]byte, error) {
+		return args[0], CheckMicros("a timestamp", want, args[0])
+	}}
+	return &Expr{Op: OpCall, Type: want, Func: f, Args: []*Expr{x}, Name: x.Name}
 }

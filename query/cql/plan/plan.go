@@ -37,6 +37,8 @@ type ColumnSpec struct {
 	Type                  *types.Type
 	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
 	ID uint64
+	// ExactFor names the column that a bind parameter is written to, if NeedsExactTimes holds for that column.
+	ExactFor string
 }
 
 // BindsAlike reports whether values that were encoded for some bind parameters mean the same for others.
@@ -123,6 +125,7 @@ type Plan struct {
 	Written bool
 	// QuotesMicros says that a string literal stands for a timestamp of a database.
 	QuotesMicros bool
+	millis       error // CheckMicros' error for a literal
 	// FloatKeys are the WHERE clauses and inserted keys for which ChangedFloats may find something.
 	FloatKeys      []*Where
 	convertsFloats bool
@@ -194,6 +197,9 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	}
 	p.Needs = append(c.needs(parsed.Statement), p.Needs...)
 	if p.Written {
+		if err := cmp.Or(p.requireExactTimes(), p.refuseMillis()); err != nil {
+			return nil, err
+		}
 		p.reviewWrites()
 		p.reviewCounts()
 	}

@@ -195,3 +195,14 @@ func NamedSequenceOf(t *schema.Table, col *schema.Column) (keyspace, name string
 	}
 	return "", ""
 }
+
+// IsNumberedKey reports a column of the primary key whose default takes numbers from a sequence. A serial column that
+// cycles is meant to reuse its keys.
+func IsNumberedKey(t *schema.Table, col *schema.Column) bool {
+	if col.Kind >= schema.Static {
+		return false
+	}
+	s, isSerial := SequenceOf(col)
+	_, named := NamedSequenceOf(t, col)
+	return isSerial && !s.Options.Cycle || named != ""
+}

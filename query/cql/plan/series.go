@@ -10,6 +10,8 @@ import (
 	"time"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -71,19 +73,26 @@ func MayHaveStaleMarks(t *schema.Table, c *schema.Column) bool {
 	return TagsOf(t) != nil && c.Type.Kind == types.Double
 }
 
-// ExpiredWarning is about an aggregate of the ticks from first to last, which sees only a series table's kept points. It is
-// nil if nothing of that time has expired, or if the aggregate names no such time and no rollups are left of it.
-func ExpiredWarning(t *schema.Table, first, last int64) []string {
+// CheckExpired is about an aggregate of the ticks from first to last, which sees only a series table's kept points. It
+// fails if the query asks for a time of which rollups are left, because another form of the query would include those.
+// Otherwise the result is true of the table, as after a TTL, and there is a warning if points of that time have expired.
+func CheckExpired(t *schema.Table, first, last int64) (warnings []string, _ error) {
 	s := t.Series
-	if s.Oldest == math.MinInt64 || first >= s.Cutoff() || s.KeepRollup == 0 && first == math.MinInt64 && last >= s.Cutoff() {
-		return nil
+	bounded := first != math.MinInt64 || last < s.Cutoff()
+	if s.Oldest == math.MinInt64 || first >= s.Cutoff() || s.KeepRollup == 0 && !bounded {
+		return nil, nil
 	}
-	text := fmt.Sprintf("the points of %s before %s have expired, and this result leaves them out",
-		t.FullName(), s.TimeOf(s.Cutoff()).Format(time.RFC3339))
-	if s.KeepRollup > 0 {
-		text += ". SQL uses their rollups for count, sum, avg, min, max, first and last, if it groups by time_bucket or bounds the time"
+	const rollups = "SQL uses their rollups for count, sum, avg, min, max, first and last, if it groups by time_bucket " +
+		"or bounds the time"
+	expired := fmt.Sprintf("the points of %s before %s have expired", t.FullName(), s.TimeOf(s.Cutoff()).Format(time.RFC3339))
+	switch {
+	case s.KeepRollup == 0:
+		return []string{expired + ", and this result leaves them out"}, nil
+	case !bounded:
+		return []string{expired + ", and this result leaves them out. " + rollups}, nil
 	}
-	return []string{text}
+	return nil, wire.Errorf(wire.CodeInvalid, "%s, and this query cannot use their rollups: begin its range there. %s",
+		expired, rollups).WithState(sqlstate.FeatureNotSupported)
 }
 
 // StaleMarkWarning is about an aggregate of a table that has given NaN. It is nil if the table has no staleness marks.

@@ -55,6 +55,8 @@ type Write struct {
 	ListReads int
 	// ReadsRow says that a value depends on the row, as in a transaction's SET v = v + 1.
 	ReadsRow bool
+	// GeneratesKey says that a sequence gives a value of an INSERT's primary key, so its row must not exist.
+	GeneratesKey bool
 	// Marker says that the row's liveness is written (INSERT).
 	Marker bool
 	// Checks are those of the table's columns.

@@ -33,7 +33,11 @@ type binder struct {
 }
 
 func valueFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte, error) {
-	return (&plan.Env{Scratch: m}).FromJSON(t, item)
+	value, err := (&plan.Env{Scratch: m}).FromJSON(t, item)
+	if err != nil {
+		return nil, err
+	}
+	return value, plan.CheckJSONMicros("this parameter", t, item, value)
 }
 
 // typeByJSON gives the bind parameters whose type a statement leaves open the types of their values. It returns nil if
@@ -138,6 +142,9 @@ func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMes
 	v, err := b.convert(b.memory, marker.Type, item)
 	if b.memory.Err() != nil {
 		return nil, charge(b.memory, 0)
+	}
+	if err == nil && marker.ExactFor != "" && plan.HasFinerTime(item) {
+		err = plan.FinerTimeError(marker.ExactFor)
 	}
 	if err != nil {
 		return nil, invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)

@@ -217,9 +217,13 @@ func fieldsCost(fields int) time.Duration { return time.Duration(4+fields) * 30 
 func (t *Table) Add(id Series, time int64, fields []Field) error {
 	w := t.w
 	w.work.Add(w.ctx, fieldsCost(len(fields)))
-	at := t.layout.instantOf(time, w.target.Unit)
+	at, exact := t.layout.instantOf(time, w.target.Unit)
 	if at.tick < t.first || at.tick > t.last {
 		return t.timeError(at.tick)
+	}
+	if !exact {
+		return fmt.Errorf("the table %s keeps times in steps of %v, so a finer time could replace another point: round "+
+			"the times (in Telegraf, set precision = \"%[2]v\"), or use a table with the key column %s", t.name, t.layout.tick, NanosColumn)
 	}
 	if len(t.shapes) == 0 || !t.shapes[t.lastShape].matches(fields) {
 		if err := t.findShape(fields); err != nil {

@@ -21,9 +21,6 @@ import (
 func (w *Writer) Commit() (Result, error) {
 	err := w.commit()
 	w.service.written.Add(int64(w.result.Written))
-	if w.result.Written > 0 && w.target.Sharer != (Source{}) {
-		w.result.Warning = cmp.Or(w.result.Warning, w.service.warnOfSharing(w.target.Sharer))
-	}
 	if err == nil { // else the sender repeats them
 		w.service.rejected.Add(int64(w.result.Rejected))
 	}
@@ -31,6 +28,11 @@ func (w *Writer) Commit() (Result, error) {
 }
 
 func (w *Writer) commit() error {
+	if w.target.Sharer != (Source{}) && len(w.points) > 0 {
+		if err := w.service.checkSharing(w.target.Sharer); err != nil {
+			return err
+		}
+	}
 	var ready []*Table
 	for _, t := range w.tables {
 		if t.points == 0 {

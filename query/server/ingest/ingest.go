@@ -97,7 +97,7 @@ func New(o Options) *Service {
 type Target struct {
 	Keyspace string
 	Source   Source // that the comments of new tables name; none: the keyspace is not its alone
-	Sharer   Source // in place of Source, if the keyspace takes the points of all sources with its name
+	Sharer   Source // in place of Source, if no table of the keyspace names its source
 	Table    string // the request's only table, if it is known beforehand
 	Level    consistency.Level
 	// Unit is that of the times given to Add. Tables that are created for a unit below a millisecond get time_nanos.

@@ -127,21 +127,18 @@ func (a instant) before(b instant) bool {
 	return a.tick < b.tick || a.tick == b.tick && a.nanos < b.nanos
 }
 
-// instantOf converts a time. It is rounded down where the table is less precise, and saturates.
-func (l *layout) instantOf(t int64, unit time.Duration) instant {
+// instantOf converts a time, and saturates. It reports false if the table is less precise than the time.
+func (l *layout) instantOf(t int64, unit time.Duration) (at instant, exact bool) {
 	if unit >= l.tick {
 		factor := int64(unit / l.tick)
-		return instant{tick: min(max(t, math.MinInt64/factor), math.MaxInt64/factor) * factor}
+		return instant{tick: min(max(t, math.MinInt64/factor), math.MaxInt64/factor) * factor}, true
 	}
 	divisor := int64(l.tick / unit)
 	tick, rest := t/divisor, t%divisor
 	if rest < 0 {
 		tick, rest = tick-1, rest+divisor
 	}
-	if !l.nanos {
-		rest = 0
-	}
-	return instant{tick, int32(rest * int64(unit))}
+	return instant{tick, int32(rest * int64(unit))}, l.nanos || rest == 0
 }
 
 // appendClustering appends what schema.Table.AppendClustering would.

@@ -97,7 +97,11 @@ func (l *lines) add() error {
 	if err != nil {
 		return err
 	}
-	return l.w.tables[s.table].Add(s.series, at, l.Fields)
+	t := l.w.tables[s.table]
+	if !l.HasTime && !t.layout.nanos { // the node chooses the time, and so its precision
+		at -= at % int64(t.layout.tick)
+	}
+	return t.Add(s.series, at, l.Fields)
 }
 
 // find returns the line's series.

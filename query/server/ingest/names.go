@@ -126,16 +126,22 @@ func (s *Service) KeyspaceOf(source Source) (name string, claims bool) {
 	return own, true
 }
 
-// warnOfSharing returns a warning if another source has written to the same keyspace through this node. Nothing says
-// which of them the keyspace was made for, so both keep it.
-func (s *Service) warnOfSharing(source Source) string {
+// checkSharing fails if another source writes to the same keyspace through this node. Nothing says which of them the
+// keyspace was made for. The error is one after which senders keep their points.
+func (s *Service) checkSharing(source Source) error {
 	name, own := source.keyspaces()
-	first, _ := s.sharers.LoadOrStore(name, source)
+	stored, _ := s.sharers.LoadOrStore(name, source)
+	first := stored.(Source)
 	if first == source {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the points of %v and of %v mix in the keyspace %s; to separate the latter's from now on, "+
-		"create the keyspace %s", first, source, name, own)
+	if keyspace, _ := s.KeyspaceOf(first); keyspace != name { // it has moved to a keyspace of its own
+		s.sharers.CompareAndSwap(name, first, source)
+		return nil
+	}
+	_, other := first.keyspaces()
+	return fmt.Errorf("the points of %v and of %v would mix in the keyspace %s; create the keyspace %s for the former, "+
+		"or %s for the latter", first, source, name, other, own)
 }
 
 // measurement returns the table of a measurement.

@@ -283,6 +283,7 @@ func (r *request) setParams(p *wire.Params) error {
 		Values: p.Values, Unset: p.Unset, Names: p.Names, Level: level, Serial: serial, PageSize: int(p.PageSize), PageState: p.PageState,
 		Timestamp: query.NoTimestamp, Keyspace: p.Keyspace, Trace: r.header.Flags&wire.FlagTracing != 0,
 		FutureTimestamps: r.conn.future, Warned: &r.conn.warned, NeedsRow: !r.conn.passesEmptyPage(p.PageState),
+		FromDriver: !r.conn.direct,
 	}
 	if p.Serial == wire.NoSerial {
 		r.params.Serial = consistency.Serial // the protocol's default

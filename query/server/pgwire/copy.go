@@ -270,6 +270,11 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
 	}
+	if plan.NeedsExactTimes(s.Table, column) {
+		if err := checkExactTime(column.Name, field, s.oids[i], format, t, s.input); err != nil {
+			return nil, err
+		}
+	}
 	if column.HasLimit() { // the write does this too, but its error would not name the column
 		value, err = column.Fit(value)
 	}

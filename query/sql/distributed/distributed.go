@@ -208,7 +208,7 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 		return nil, err
 	}
 	q.warnings.add(warnings)
-	q.warnings.add(q.Cautions.For(values))
+	q.warnings.add(q.Cautions)
 	q.terms.Values = buffers.CloneAll(values) // the query outlives its request
 	if q.Groups && !r.exec.Guardrails().GroupBy {
 		return nil, errors.New("guardrail group_by violated: GROUP BY is not allowed (group_by_enabled)")

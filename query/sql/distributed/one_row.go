@@ -52,7 +52,7 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 	if Rewritten(r.exec.Cluster().Catalog(), one.Scan.Table) {
 		return nil, nil
 	}
-	warnings = append(warnings, st.Cautions.For(values)...)
+	warnings = append(warnings, st.Cautions...)
 	res.Warnings = warnings
 	return res, nil
 }

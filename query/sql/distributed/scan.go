@@ -3,7 +3,6 @@ package distributed
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -590,13 +589,7 @@ func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, para
 		t.pace.Pause()
 		defer t.pace.Resume()
 	}
-	res := eval.Must(x.Run(ctx, p, params))
-	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
-		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
-			s.warnings.add(res.Warnings[i : i+1])
-		}
-	}
-	return res
+	return eval.Must(x.Run(ctx, p, params)) // CQL's warnings about pages don't apply to SQL
 }
 
 func (s *scan) typesOf(p *plan.Plan) []*types.Type {

@@ -164,12 +164,15 @@ func unplaced(err error) error {
 // checkRows counts and evaluates all rows, and fails if one of them would be refused. With onlyKeys, the writer
 // finds the other errors.
 func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows, onlyKeys bool) (count int) {
-	if w.Repeated != nil {
+	// The last of ordered rows wins as a whole, and a schema change counts its own rows.
+	lastWins := w.Ordered && q.params.Timestamp == exec.NoTimestamp
+	harmless := w.Upserts() && (lastWins || q.params.Filling == exec.FillsAndCounts)
+	if w.Repeated != nil && !harmless {
 		for range operators.RowsOf(x, w.Repeated, nil) {
-			eval.FailAs("21000", "ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
+			eval.Fail(w.RepeatedError())
 		}
 	}
-	rows, equal := &rowPicker{Write: w}, watchEqualKeys(w)
+	rows := &rowPicker{Write: w}
 	for b := range input {
 		count += b.N
 		s := w.Blind
@@ -183,7 +186,6 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows, onlyKeys b
 				row := valuesAt(values, i)
 				if w.Blind != nil {
 					eval.Check(sql.CheckKey(w.Table, s.Columns, row))
-					equal.add(row)
 				} else if w.Kind == "DELETE" && w.Statics != nil && row[len(w.Table.PartitionKey)] == nil {
 					continue // static values without a row
 				}
@@ -193,7 +195,6 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows, onlyKeys b
 			}
 		})
 	}
-	q.warnings.add(equal.warnings(w.Table))
 	return count
 }
 

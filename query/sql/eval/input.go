@@ -18,7 +18,7 @@ type Input struct {
 	Now  time.Time // zero: the clock is read
 	// Strict leaves out CQL's forms where they would change a value: see dialect.PostgresInput.
 	Strict bool
-	// Client is told if a text has another value than in PostgreSQL. It may be nil.
+	// Client is told if a text has another value than in PostgreSQL. It is nil for a text that no client has just sent.
 	Client interface{ Caution(warning string) }
 }
 

@@ -211,13 +211,9 @@ func (in Input) acceptsAsCQL(t *types.Type, s string) bool {
 		return !shortNumber.MatchString(s)
 	case t.Kind == types.Duration:
 		return !strings.HasSuffix(s, "ns")
-	case t.Kind != types.Timestamp || !milliseconds.MatchString(s):
-		return false
 	}
-	if in.Client != nil {
-		in.Client.Caution("A number was read as milliseconds since 1970, as in CQL. PostgreSQL refuses such a timestamp")
-	}
-	return true
+	// PostgreSQL refuses a number, and so is a client's. A stored view may have one.
+	return in.Client == nil && t.Kind == types.Timestamp && milliseconds.MatchString(s)
 }
 
 // parseAsCQL returns nil for a text that is not a CQL literal of the stored type.

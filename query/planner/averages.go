@@ -1,0 +1,29 @@
+package planner
+
+import (
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// roundedAverage returns the type of an average whose fraction a CQL plan would drop, or nil. A driver's average has
+// Cassandra's type, because its application decodes that type.
+func (st *Statement) roundedAverage(p *plan.Plan) *types.Type {
+	if sel, ok := p.Body.(*plan.Select); ok && st.Client.Interface != dialect.Driver {
+		return sel.RoundedAverage()
+	}
+	return nil
+}
+
+// planAverage has SQL answer a query with such an average.
+func (st *Statement) planAverage(of *types.Type) (*plan.Plan, error) {
+	if !st.SQLDisabled {
+		if p, err := st.PlanAsSQL(); err == nil || st.Memory.Err() != nil {
+			st.Client.Language = dialect.SQL
+			return p, err
+		}
+	}
+	return nil, wire.Errorf(wire.CodeInvalid, "Only CQL can run this query, and its avg() of type %s drops the "+
+		"fraction. Write avg(CAST(… AS double))", of)
+}

@@ -1,0 +1,83 @@
+package sql
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
+	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/schema"
+	"github.com/nodedb/nodedb/vnodes/types"
+)
+
+// The rows of one INSERT that overwrites have one timestamp, unless they are Ordered. Storage would merge two of them
+// with one key column by column, into a row that the statement does not have. So the statement is refused.
+
+// findEqualKeys sets Repeated to the keys that different rows of an INSERT share. given is how many of the statement's
+// columns have no default value.
+func (b *writeBinder) findEqualKeys(given int) {
+	s := b.w.Blind
+	if b.w.Unique || b.w.FreshKeys || b.w.GeneratesKey() || len(b.st.Values) == 1 || b.t.IsLog() && given < len(s.Columns) {
+		return
+	}
+	var keys, others []*eval.Expr
+	hasList := false
+	for i, c := range s.Columns {
+		switch {
+		case c.Kind < schema.Static:
+			keys = append(keys, s.Values[i])
+		case i < given:
+			others = append(others, s.Values[i])
+			hasList = hasList || c.Type.Kind == types.List && c.Type.IsMultiCell()
+		}
+	}
+	if others == nil || keys == nil {
+		return
+	}
+	input, columns := b.w.Input, []*eval.Expr(nil)
+	for _, key := range keys { // one value may fill several columns
+		if !slices.Contains(columns, key) {
+			columns = append(columns, key)
+		}
+	}
+	if hasList { // the elements of equal rows would add up
+		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
+		groups := distinct(input, columns...)
+		groups.Calls = []*eval.Call{count}
+		b.w.Repeated = filter(groups, eval.Compare(">", count.As, eval.Integer(1)))
+		return
+	}
+	hashed, hash := b.computed(input, eval.Custom("hash", bigint, eval.Record(nil, others...), hashOf))
+	least := &eval.Call{Name: "min", Args: []*eval.Expr{hash}, As: b.column("min", bigint)}
+	most := &eval.Call{Name: "max", Args: []*eval.Expr{hash}, As: b.column("max", bigint)}
+	groups := distinct(hashed, columns...)
+	groups.Calls = []*eval.Call{least, most}
+	b.w.Repeated = filter(groups, eval.Compare("<>", least.As, most.As))
+}
+
+func hashOf(_ *eval.Run, value []byte) []byte {
+	return types.AppendInt64(nil, int64(xxhash.Sum64(value)))
+}
+
+// GeneratesKey reports an INSERT in which a sequence numbers some rows: see plan.Write.GeneratesKey.
+func (w *Write) GeneratesKey() bool {
+	return w.Kind == "INSERT" && w.Blind.Plan.Writes()[0].GeneratesKey
+}
+
+// Upserts reports an INSERT without ON CONFLICT that replaces the rows with its keys.
+func (w *Write) Upserts() bool {
+	return w.Kind == "INSERT" && !w.Unique && (w.Key == nil || w.Change == w.Blind)
+}
+
+// RepeatedError is the error of a statement for which Repeated has a row.
+func (w *Write) RepeatedError() error {
+	const cardinalityViolation = "21000"
+	if !w.Upserts() {
+		return sqlstate.Errorf(cardinalityViolation,
+			"ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")
+	}
+	return sqlstate.Errorf(cardinalityViolation, "the statement has several rows with the same primary key (%.200s), and "+
+		"table %s can keep only one of them: choose a row with DISTINCT ON, or use a key with more columns",
+		QuoteColumns(w.Table.Key()), w.Table.Name)
+}
