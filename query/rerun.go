@@ -43,6 +43,7 @@ func (e *Engine) planForRerun(ctx context.Context, old *plan.Plan) *plan.Plan {
 		!reflect.DeepEqual(fresh.Columns, old.Columns) || !reflect.DeepEqual(fresh.Markers, old.Markers) {
 		return nil
 	}
+	sql.InheritWarnings(fresh, old)
 	return fresh
 }
 

@@ -99,6 +99,9 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 	if err == nil && own.Catalog != p.Catalog && !plan.BindsAlike(p.Markers, own.Markers) {
 		return nil, wire.ErrRetyped
 	}
+	if err == nil {
+		sql.InheritWarnings(own, p)
+	}
 	return own, err
 }
 

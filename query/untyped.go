@@ -37,7 +37,7 @@ func (e *Engine) TypeByJSON(ctx context.Context, s *Session, prepared *Prepared,
 	if err != nil || planned == nil {
 		return nil, err
 	}
-	planned.Warnings = old.Warnings // they include why SQL answers instead of CQL
+	sql.InheritWarnings(planned, old)
 	return &Typed{planned.Markers, func(ctx context.Context, p *Params) (*Result, error) {
 		current, err := e.Renew(ctx, planned)
 		if err != nil {

@@ -50,7 +50,7 @@ func TestHTTPRunsSQLThatCQLRefuses(t *testing.T) {
 		{"EXPLAIN DELETE FROM t", "Delete ks.t"},
 		{"EXPLAIN ANALYZE DELETE FROM t", "not supported"},
 		{"SELECT k INTO copied FROM t", ran},
-		{"SELECT n FROM t WHERE v = 'b'", `[{"n":4}],"page_state":null,"warnings":["SQL has answered`},
+		{"SELECT n FROM t WHERE v = 'b'", `[{"n":4}],"page_state":null,"warnings":["This query scans the whole table ks.t`},
 		{"SELECT sum(n) AS s, count(*) AS c FROM t", `[{"s":21,"c":3}]`},
 		{"BEGIN", "run it in nodedb shell, or"},
 		{"INSERT INTO shop.public.o (k, v) VALUES (1, 1) USING TTL 900", ran},

@@ -59,7 +59,9 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 	if got := sorted(lines(append(cells(first), rest...))); err != nil || !slices.Equal(got, sorted(b.must("SELECT k, c, v FROM t"))) {
 		t.Errorf("%d rows, %v", len(got), err)
 	}
-	b.refuses(text, first.PageState, "paging state has expired")
+	if again, err := b.rest(text, first.PageState); err != nil || lines(again) != lines(rest) {
+		t.Errorf("%d rows the second time, %v", len(again), err)
+	}
 	b.params.Level = consistency.All
 	b.refuses(text, nil, "ALL")
 }
@@ -186,9 +188,12 @@ func TestEnds(t *testing.T) {
 	if got := c.must("SELECT count(*) FROM system_views.sql_queries WHERE waits_for_client = true AND rows_read > 0 ALLOW FILTERING"); got != "128" {
 		t.Errorf("%s results are shown", got)
 	}
-	c.refuses("SELECT v FROM t x", states[0], "paging state has expired")
+	c.params.PageSize = 5000
+	if rest, err := c.rest("SELECT v FROM t x", states[129]); err != nil || len(rest) != 4199 {
+		t.Errorf("%d more rows, %v", len(rest), err)
+	}
 	c.must("ALTER TABLE t DROP s")
-	c.refuses("SELECT v FROM t x", states[129], "was altered")
+	c.refuses("SELECT v FROM t x", states[127], "was altered")
 	c.Engine().SQL().Timeout = 20 * time.Millisecond
 	c.refuses(endless, nil, "sql_request_timeout")
 }

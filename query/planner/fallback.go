@@ -35,7 +35,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 			return nil, refusal
 		}
 		if bad == nil {
-			if p, err := sql.Prepare(text, parsed, s, keyspace, nil); err == nil || parsed.Evident {
+			if p, err := prepareUnasked(text, parsed, s, keyspace); err == nil || parsed.Evident {
 				return p, err
 			}
 		} else if bad.At > e.Offset && bad.Evident { // who has read further knows better
@@ -49,7 +49,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	}
 	if s.Catalog.SQLView(cmp.Or(sel.Table.Keyspace, keyspace), sel.Table.Name) != "" ||
 		sql.CatalogTable(s, keyspace, sel.Table.Keyspace, sel.Table.Name) != nil {
-		return sql.Prepare(text, parsed, s, keyspace, nil)
+		return prepareUnasked(text, parsed, s, keyspace)
 	}
 	sel.AllowFiltering = true
 	if _, err = plan.Prepare(asCQL, s, keyspace); err == nil {
@@ -67,7 +67,7 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 	if !beyond && !maybeSQL && !callsOverloaded(parsed.Query) {
 		return nil, refusal
 	}
-	p, err := sql.Prepare(text, parsed, s, keyspace, nil)
+	p, err := prepareUnasked(text, parsed, s, keyspace)
 	switch lacks := dberr.Of(refusal); {
 	case err == nil:
 		return p, nil
@@ -79,6 +79,22 @@ func fallBack(refusal error, text string, s *plan.Schema, keyspace string) (*pla
 			exec.WireError(err).Message)
 	}
 	return nil, refusal
+}
+
+// prepareUnasked plans SQL for a client that has not chosen SQL. A query then warns of a full scan, because CQL would
+// have refused that without ALLOW FILTERING.
+func prepareUnasked(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+	p, err := sql.Prepare(text, parsed, s, keyspace, nil)
+	if err == nil && !parsed.AllowFiltering {
+		warnOfScans(p)
+	}
+	return p, err
+}
+
+func warnOfScans(p *plan.Plan) {
+	if body, ok := p.Body.(*sql.Statement); ok && !body.Writes() {
+		body.WarnsOfScans = true
+	}
 }
 
 // callsOverloaded reports whether a query calls a function of both languages in a form that only SQL has.

@@ -216,7 +216,6 @@ func (st *Statement) planFilter(refusal *wire.Error) (*plan.Plan, error) {
 	if err != nil {
 		return nil, refusal
 	}
-	p.Warnings = append(p.Warnings, plan.Warning{Kind: plan.WarnAlways, Text: "SQL has answered this query, which may " +
-		"read the whole table. From a CQL driver, it requires an index or ALLOW FILTERING"})
+	warnOfScans(p)
 	return p, nil
 }

@@ -62,6 +62,9 @@ type Statement struct {
 
 	Personal bool // it depends on more of its session than settings.Session.Shared
 
+	// WarnsOfScans is set by the planner if the client has asked neither for SQL nor for ALLOW FILTERING.
+	WarnsOfScans bool
+
 	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.
 	Reads sync.Map
 	Pins  atomic.Bool

@@ -66,8 +66,10 @@ type Cautions struct {
 const finerThanColumn = "A timestamp with microseconds never equals a column that keeps milliseconds, not even in " +
 	"the row that it was written to. Cut it with date_trunc('milliseconds', …), or use a table of a database"
 
-// AlwaysWarns reports whether every run gives a warning, whatever its values are. plan.Warned calls it.
-func (s *Statement) AlwaysWarns(text string) bool { return slices.Contains(s.Cautions.always, text) }
+// AlwaysWarns reports whether a warning is about the statement, and not about its values. plan.Warned calls it.
+func (s *Statement) AlwaysWarns(text string) bool {
+	return slices.Contains(s.Cautions.always, text) || isScanWarning(text)
+}
 
 // Caution adds a warning for every run.
 func (c *Cautions) Caution(warning string) { c.always = plan.AddCaution(c.always, warning) }

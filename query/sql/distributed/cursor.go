@@ -34,18 +34,22 @@ var pageBytes = sizes.Vary("distributed.pageBytes", 1<<20, 128)
 
 // Limits of the queries that one node was asked.
 const (
-	MaxQueries = 128             // beyond it the one that has waited longest for its client is ended
+	MaxQueries = 128             // that work at the same time
+	MaxResults = 128             // that have more pages, before some give way: see holdResult
 	MaxIdle    = 5 * time.Minute // between two pages
 )
 
 // A result begins with usualValue bytes of room for each value of its first batch, and at most firstPageBytes.
 const usualValue, firstPageBytes = 16, 4 << 10
 
+// cursorID is the Runner's boot, and then random bytes.
 type cursorID [16]byte
+
+const bootBytes = 4
 
 // pageState names the node that keeps a result, for drivers ask any for the next page. Its bytes, big-endian:
 //
-//	| 'S' | version u8 = 1 | host id 16 | cursor 16, random | page u32 |
+//	| 'S' | version u8 = 1 | host id 16 | cursor id 16 | page u32 | [position] |
 type pageState struct {
 	Head   [2]byte
 	Node   vnodes.HostID
@@ -55,9 +59,7 @@ type pageState struct {
 
 var (
 	stateHead = [2]byte{'S', 1}
-	errGone   = wire.Errorf(wire.CodeInvalid, "The paging state has expired: the pages of a result must be fetched once, "+
-		"in order, at most %v apart, and a node that is short of memory closes results that wait; run the query again", MaxIdle)
-	errState = wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: it belongs to another statement, "+
+	errState  = wire.Errorf(wire.CodeInvalid, "Invalid value for the paging state: it belongs to another statement, "+
 		"or the table's columns changed while its rows were read; run the query again")
 )
 
@@ -71,6 +73,9 @@ type cursor struct {
 	idle   atomic.Int64    // since when it waits for its client, in ns; 0: it works
 	paged  atomic.Bool     // its result has more than one page
 	client budget.Client   // holds memory between two pages
+	owner  sched.Tag       // names the role and the connection that began it
+	cached atomic.Bool     // its last paging state has a position, so the result can do without the cursor
+	reread atomic.Bool     // its client has asked for a later page
 
 	turn    chan struct{} // whoever has put a value into it may resume the query, and use the rest
 	worker  *coroutine    // nil once it has ended
@@ -87,38 +92,44 @@ func (r *Runner) open(q *query, flow *sched.Flow, progress *activity.Progress) (
 	if r.life.Err() != nil {
 		return nil, errClosed
 	}
-	running := len(r.mu.cursors)
-	if r.Waiting != nil { // or they would keep out the session that they wait for
-		running -= int(r.Waiting())
-	}
-	if running >= MaxQueries && !sched.Fits(r.queriesOf(q.terms.Identity), running, MaxQueries) && !r.evict() {
+	if len(r.mu.cursors) >= MaxQueries && !r.mayWork(q.terms.Identity) {
 		return nil, wire.Errorf(wire.CodeOverloaded, "this node is already running its limit of %d SQL queries; "+
 			"try again later", MaxQueries)
 	}
 	if r.Pool.Used() > r.Pool.Total-r.Pool.Total/4 {
-		r.evict()
+		r.freeMemory(flow.Tag())
 	}
 	c := &cursor{query: q, turn: make(chan struct{}, 1), memory: r.Pool.Memory.Open(), worker: r.takeCoroutine()}
-	_, _ = rand.Read(c.id[:]) // it never fails
+	c.owner = flow.Tag()
+	c.reread.Store(q.paging != nil && q.paging.Last != nil)
+	copy(c.id[:], r.boot[:])
+	_, _ = rand.Read(c.id[bootBytes:]) // it never fails
 	c.ctx, c.cancel = context.WithCancelCause(budget.With(flow.Attach(r.life), c.memory))
 	if progress != nil {
 		c.ctx = activity.WithProgress(c.ctx, progress)
 	}
-	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errGone) }
+	c.client.Pool, c.client.Holds, c.client.HangUp = r.Pool.Memory, c.memory.Held, func() { c.cancel(errShortOfMemory) }
 	c.worker.job = func() { c.failure = r.guard(c.serve) }
 	r.mu.cursors[c.id] = c
 	r.running.Add(1)
 	return c, nil
 }
 
-// queriesOf counts the open queries of a role. REQUIRES: mu is held.
-func (r *Runner) queriesOf(role string) (n int) {
+// mayWork reports whether a role may begin another query. REQUIRES: mu is held.
+func (r *Runner) mayWork(role string) bool {
+	own, all := 0, 0
 	for _, c := range r.mu.cursors {
-		if c.terms.Identity == role {
-			n++
+		if c.idle.Load() != 0 {
+			continue
+		}
+		if all++; c.terms.Identity == role {
+			own++
 		}
 	}
-	return n
+	if r.Waiting != nil { // or they would keep out the session that they wait for
+		all -= int(r.Waiting())
+	}
+	return sched.Fits(own, all, MaxQueries)
 }
 
 // resume runs the query to the end of a page or to its own. REQUIRES: the turn is held, and the query has not ended.
@@ -130,7 +141,7 @@ func (c *cursor) resume() {
 	if ended := c.worker.resume(); !ended {
 		c.idle.Store(time.Now().UnixNano())
 		c.paged.Store(true)
-		expiry, stop := time.AfterFunc(MaxIdle, func() { c.cancel(errGone) }), context.AfterFunc(c.ctx, c.unwind)
+		expiry, stop := time.AfterFunc(MaxIdle, func() { c.cancel(errIdle) }), context.AfterFunc(c.ctx, c.unwind)
 		c.client.Wait()
 		c.unwatch = func() {
 			c.client.Resume()
@@ -142,9 +153,9 @@ func (c *cursor) resume() {
 	c.client.Done()
 	c.memory.Close()
 	c.releaseSnapshot()
-	c.cancel(cmp.Or[error](c.failure, errGone))
+	c.cancel(cmp.Or[error](c.failure, errFetched))
 	c.mu.Lock()
-	delete(c.mu.cursors, c.id)
+	c.forget(c)
 	c.leaveCoroutine(c.worker)
 	c.mu.Unlock()
 	c.worker = nil
@@ -158,22 +169,6 @@ func (c *cursor) unwind() {
 	if c.worker != nil {
 		c.resume()
 	}
-}
-
-// evict ends the cursor that has been idle longest; false: all work. REQUIRES: mu is held.
-func (r *Runner) evict() bool {
-	var oldest *cursor
-	var first int64
-	for _, c := range r.mu.cursors {
-		if since := c.idle.Load(); since != 0 && (oldest == nil || since < first) {
-			oldest, first = c, since
-		}
-	}
-	if oldest != nil {
-		oldest.cancel(errGone)
-		delete(r.mu.cursors, oldest.id)
-	}
-	return oldest != nil
 }
 
 func (c *cursor) serve() {
@@ -197,6 +192,7 @@ func (c *cursor) serve() {
 		}
 		for i, room := 0, 0; i < len(columns[0].Null); i, room = i+1, room-1 {
 			if room == 0 || len(page.Rows) >= pageBytes {
+				c.paging.pass(i)
 				room = c.makeRoom()
 			}
 			for _, v := range columns {
@@ -207,6 +203,7 @@ func (c *cursor) serve() {
 			}
 			page.RowCount++
 		}
+		c.paging.pass(len(columns[0].Null))
 	})
 	if !c.Writes() {
 		c.confirmReads(c.ctx)
@@ -216,11 +213,14 @@ func (c *cursor) serve() {
 
 // endPage hands a full page to the client, and returns when the client asks for the next one.
 func (c *cursor) endPage(page *exec.Result) {
+	c.requirePositions()
 	if !c.Writes() {
 		c.requireSnapshot()
 		c.whole.goOn()
 	}
-	page.PageState = eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
+	state := eval.Must(binary.Append(nil, binary.BigEndian, pageState{stateHead, c.Self, c.id, c.next + 1}))
+	page.PageState = c.paging.appendPosition(state)
+	c.cached.Store(len(page.PageState) > len(state))
 	c.last, c.next = page, c.next+1
 	c.worker.pause()
 	eval.Check(context.Cause(c.ctx))
@@ -237,6 +237,11 @@ func (c *cursor) page(ctx context.Context, number uint32, rows int) (*exec.Resul
 	if err := c.exec.CheckRights(c.rights); err != nil && (!c.Writes() || number > 0) {
 		c.cancel(err)
 		return nil, err
+	}
+	if number == 0 && res.PageState != nil {
+		if err := c.holdResult(c); err != nil {
+			return nil, err
+		}
 	}
 	return &exec.Result{Rows: res.Rows, RowCount: res.RowCount, PageState: res.PageState, Warnings: c.takeWarnings()}, nil
 }
@@ -273,7 +278,7 @@ func (c *cursor) ask(ctx context.Context, page uint32, rows int) (*exec.Result, 
 	case c.failure != nil && c.Writes(): // it says how far the write has come
 		return nil, c.failure
 	default:
-		return nil, cmp.Or[error](cause, errGone)
+		return nil, cmp.Or[error](cause, errFetched)
 	}
 }
 
@@ -285,6 +290,8 @@ type fetch struct {
 	Result   uint64   // resultMark
 	Source   uint64   // sourceMark
 	Columns  []uint64 // columnMarks
+	// Resumes says that the paging state has a position. If the cursor lacks the page, the answer is Gone, and no error.
+	Resumes bool `msgpack:",omitempty"`
 }
 
 // sourceMark is resultMark without the columns.
@@ -324,18 +331,23 @@ func resultMark(p *plan.Plan) uint64 {
 	return xxhash.Sum64(b)
 }
 
-func decodeState(b []byte) (s pageState, ok bool) {
+// decodeState also returns the state's position, which may be empty. It aliases b.
+func decodeState(b []byte) (s pageState, position []byte, ok bool) {
 	n, err := binary.Decode(b, binary.BigEndian, &s)
-	return s, err == nil && n == len(b) && s.Head == stateHead
+	return s, b[n:], err == nil && s.Head == stateHead
 }
 
 func (r *Runner) resume(ctx context.Context, p *plan.Plan, params *exec.Params) (*exec.Result, error) {
-	state, ok := decodeState(params.PageState)
-	if !ok {
+	state, rest, ok := decodeState(params.PageState)
+	from, valid := decodePosition(rest)
+	if !ok || !valid {
 		return nil, errState
 	}
-	f := &fetch{state, params.PageSize, params.Identity, resultMark(p), sourceMark(p), columnMarks(p)}
+	f := &fetch{state, params.PageSize, params.Identity, resultMark(p), sourceMark(p), columnMarks(p), from != nil}
 	a, err := r.fetchFromKeeper(ctx, f)
+	if err == nil && a.Gone {
+		return r.start(ctx, p, params, from)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -352,12 +364,16 @@ func (r *Runner) fetchFromKeeper(ctx context.Context, f *fetch) (*answer, error)
 		return r.fetch(ctx, f)
 	}
 	keeper, ok := r.Cluster.View().Ring.Node(f.State.Node)
-	if !ok {
-		return nil, errGone
+	if !ok || f.Resumes && !r.Cluster.Alive(keeper.ID) {
+		return f.gone(errNodeLeft)
 	}
 	a, err := r.call(ctx, keeper, &request{Fetch: f}, r.Timeout+time.Second)
 	if err != nil {
-		if !errors.As(err, new(*rpc.RemoteError)) && ctx.Err() == nil {
+		remote, answered := errors.AsType[*rpc.RemoteError](err)
+		if f.Resumes && ctx.Err() == nil && (!answered || remote.Code == rpc.CodeOverloaded) {
+			return &answer{Gone: true}, nil
+		}
+		if !answered && ctx.Err() == nil {
 			err = fmt.Errorf("it has stopped or is unreachable (%w); run the query again", err)
 		}
 		return nil, fmt.Errorf("cannot fetch the next page from %s, the node that holds this result: %w", keeper.Address, err)
@@ -365,22 +381,28 @@ func (r *Runner) fetchFromKeeper(ctx context.Context, f *fetch) (*answer, error)
 	return a, nil
 }
 
-func (r *Runner) cursorOf(s pageState) *cursor {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.mu.cursors[s.Cursor]
+// gone answers a fetch whose page no cursor has.
+func (f *fetch) gone(why error) (*answer, error) {
+	if f.Resumes {
+		return &answer{Gone: true}, nil
+	}
+	return nil, why
 }
 
 func (r *Runner) fetch(ctx context.Context, f *fetch) (*answer, error) {
-	c := r.cursorOf(f.State)
+	c, why := r.cursorOf(f.State.Cursor)
 	if c == nil {
-		return nil, errGone
+		return f.gone(why)
 	}
 	places, ok := f.locate(c.plan)
 	if !ok || c.terms.Identity != f.Identity {
 		return nil, errState
 	}
+	c.reread.Store(true)
 	res, err := c.page(ctx, f.State.Page, f.Rows)
+	if errors.As(err, new(expired)) || err != nil && r.life.Err() != nil {
+		return f.gone(err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -415,9 +437,9 @@ func (r *Runner) Queries() (list []systables.Query) {
 
 // Abandon ends the query of a page state that this node has given.
 func (r *Runner) Abandon(state []byte) {
-	s, _ := decodeState(state)
-	if c := r.cursorOf(s); c != nil {
-		c.cancel(errGone)
+	s, _, _ := decodeState(state)
+	if c, _ := r.cursorOf(s.Cursor); c != nil {
+		c.cancel(errAbandoned)
 	}
 }
 

@@ -6,6 +6,7 @@ package distributed
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"runtime"
@@ -111,6 +112,7 @@ type Runner struct {
 	small      [smallTables]atomic.Uint32              // their storage ids
 	large      [smallTables]atomic.Uint32              // the storage ids of tables that gathered leaves alone
 	seriesBits [smallTables][seriesKinds]atomic.Uint32 // see sliceBitsOf
+	boot       [bootBytes]byte                         // random; the ids of cursors begin with it
 	life       context.Context
 	end        context.CancelCauseFunc
 	running    sync.WaitGroup // cursors and guests
@@ -118,6 +120,7 @@ type Runner struct {
 	mu struct {
 		sync.Mutex
 		cursors map[cursorID]*cursor
+		ended   endedCursors
 		writes  map[*query]bool // that run without a cursor
 		spare   []*coroutine
 		plans   map[uint64]*guestPlan // of other nodes' statements, by their fingerprints
@@ -132,6 +135,7 @@ func New(x *exec.Executor, o Options) *Runner {
 	o.Jobs = o.Jobs.Child() // only Close ends queries
 	r := &Runner{Options: o, exec: x, scans: x.WithGuardrails(none), workers: newWorkers(runtime.GOMAXPROCS(0), &o)}
 	r.stamps = newStamps()
+	_, _ = rand.Read(r.boot[:]) // it never fails
 	r.life, r.end = context.WithCancelCause(o.Jobs.Context())
 	r.mu.cursors, r.mu.plans = map[cursorID]*cursor{}, map[uint64]*guestPlan{}
 	r.blocks.Limit, r.disk = o.BlockBytes, colcache.NewDisk(o.Disk, o.Logger)
@@ -164,10 +168,9 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	if len(params.PageState) > 0 {
 		res, err = r.resume(ctx, p, params)
 	} else if res, err = r.readRow(ctx, p, params); res == nil && err == nil {
-		pins := pinning{tables: p.Body.(*sql.Statement).ReadsLate} // a second attempt would repeat a write
-		res, err = r.begin(ctx, p, params, &pins)
-		for try := 0; try < maxAvoided+3 && errors.Is(err, errNeedsSnapshot); try++ { // see nextPinning
-			res, err = r.begin(ctx, p, params, &pins)
+		res, err = r.start(ctx, p, params, nil)
+		if errors.Is(err, errNeedsPositions) {
+			res, err = r.start(ctx, p, params, &position{})
 		}
 	}
 	if err != nil {
@@ -180,8 +183,21 @@ func (r *Runner) Run(ctx context.Context, p *plan.Plan, params *exec.Params) (re
 	return res, nil
 }
 
+// start gives the first page after a position. Without a position, it runs the statement as it was planned.
+func (r *Runner) start(ctx context.Context, p *plan.Plan, params *exec.Params, from *position) (*exec.Result, error) {
+	// A second attempt would repeat a write. And a result with several pages requires a snapshot.
+	pins := pinning{tables: p.Body.(*sql.Statement).ReadsLate || from != nil}
+	res, err := r.begin(ctx, p, params, from, &pins)
+	for try := 0; try < maxAvoided+3 && errors.Is(err, errNeedsSnapshot); try++ { // see nextPinning
+		res, err = r.begin(ctx, p, params, from, &pins)
+	}
+	return res, err
+}
+
 // begin makes one attempt. With errNeedsSnapshot, it sets pins for the next.
-func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, pins *pinning) (*exec.Result, error) {
+func (r *Runner) begin(
+	ctx context.Context, p *plan.Plan, params *exec.Params, from *position, pins *pinning,
+) (*exec.Result, error) {
 	values, seconds, err := r.bind(p, params)
 	if err != nil {
 		return nil, err
@@ -216,11 +232,17 @@ func (r *Runner) begin(ctx context.Context, p *plan.Plan, params *exec.Params, p
 	if key, ok := q.isOneWrite(params); ok {
 		return q.writeOne(ctx, key)
 	}
+	if err := q.fixPosition(ctx, params, from); err != nil {
+		return nil, err
+	}
 	if err := q.fixPeriods(ctx); err != nil {
 		return nil, err
 	}
 	if err := q.readWhole(ctx, *pins); err != nil {
 		return nil, err
+	}
+	if q.whole != nil && from.isAfterRow() {
+		q.warnings.add([]string{newSnapshot})
 	}
 	c, err := r.open(q, sched.From(ctx), activity.ProgressOf(ctx))
 	if err != nil {

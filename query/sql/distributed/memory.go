@@ -2,7 +2,6 @@ package distributed
 
 import (
 	"context"
-	"time"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -13,9 +12,6 @@ const (
 	usualOutcome = 4 << 20
 	// maxKeptCost bounds the Cost of another node's plan that is kept for its next task.
 	maxKeptCost = 2 << 20
-	// A cursor that holds largeCursor bytes, and whose client has been away for abandonedAfter, gives way to other requests.
-	largeCursor    = 16 << 20
-	abandonedAfter = time.Second
 )
 
 // chargeOutcome charges for the rows of a task that wait to be taken, or fails.
@@ -35,22 +31,4 @@ func (c *cursor) chargeStatement() {
 		size += len(v)
 	}
 	eval.Check(c.memory.Charge(int64(size)))
-}
-
-// Reclaim ends the query that holds the most memory while it waits for its client, if that is much.
-func (r *Runner) Reclaim() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	var largest *cursor
-	most := int64(largeCursor)
-	for _, c := range r.mu.cursors {
-		since := c.idle.Load()
-		if held := c.memory.Held(); held >= most && since != 0 && time.Since(time.Unix(0, since)) >= abandonedAfter {
-			largest, most = c, held
-		}
-	}
-	if largest != nil {
-		largest.cancel(errGone)
-		delete(r.mu.cursors, largest.id)
-	}
 }

@@ -36,6 +36,7 @@ type terms struct {
 	Periods []plan.Period `msgpack:",omitempty"` // for each scan, if any reads the past
 
 	Snapshot *snapshotTerms `msgpack:",omitempty"`
+	Position *sql.Position  `msgpack:",omitempty"` // if the statement is replaced by its sql.Paged
 
 	// The coordinator decides what the role may see. Another node may have no authorizer, or older grants.
 	Enforced bool  `msgpack:",omitempty"` // the permissions of Identity count
@@ -59,6 +60,10 @@ type query struct {
 	// makeRoom returns how many more rows the client's page takes. If it is full, it waits until the client asks for the
 	// next one. It is nil unless a cursor runs the query.
 	makeRoom func() int
+	// onePage, unless it is 0, is the size of the only page that the query may give before it has positions.
+	onePage int
+	paging  *paging // nil: its paging states have no positions
+	clock   int64   // the timestamp to which its times of the past are relative; 0: it has none
 
 	plan     *plan.Plan
 	terms    terms
@@ -164,7 +169,8 @@ func (q *query) run(ctx context.Context, give func(columns ...*eval.Vector)) {
 	x.Alone = q.alone() && !catalog.AnyReservation() && !catalog.AnyPublishing() // Beside a large commit, claimLookup applies too.
 	x.MaxCores, x.NewPace = q.workers.cores, func() eval.Pace { return newPace(sched.AsBulk(ctx)) }
 	rows := func() {
-		for b := range operators.RowsOf(x, q.Root, need) {
+		for b := range operators.RowsOf(x, q.Root, q.paging.withKeys(need)) {
+			q.paging.enter(x, b)
 			columns := make([]*eval.Vector, len(q.Columns))
 			for i, c := range q.Columns {
 				columns[i] = b.Cols[c.Index]

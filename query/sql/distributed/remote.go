@@ -71,6 +71,7 @@ type answer struct {
 	Shuffle     *shuffleAnswer
 	Warnings    []string // of a fetched page, or of a task
 	Places      []int    `msgpack:",omitempty"` // of a fetched page's columns: see fetch.locate
+	Gone        bool     `msgpack:",omitempty"` // there is no page: see fetch.Resumes
 
 	Joined bool // a node that knows nothing of joins says false, like one that finds the join too large
 	Beside [][]byte
@@ -320,6 +321,13 @@ type guestPlan struct {
 func (r *Runner) queryFor(ctx context.Context, req *request) *query {
 	p := r.planFor(ctx, req)
 	q := r.newQuery(p.Plan, req.Terms)
+	if at := req.Terms.Position; at != nil {
+		rows := q.Paging()
+		if rows == nil {
+			eval.Fail(errTask)
+		}
+		q.Statement = rows.At(*at).Statement
+	}
 	q.joinSnapshot()
 	return q
 }

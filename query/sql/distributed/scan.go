@@ -56,6 +56,9 @@ type task struct {
 	first  int         // if not 0, the scan ends once so many rows have met its conditions
 	nearby bool        // it is too little work to be sent elsewhere, if this node is an owner
 
+	number  int  // among the first tasks of a scan in the order of storage
+	resumed bool // it continues a paging state, so its pages are no blocks of the columnar cache; such tasks don't travel
+
 	replaces []task     // see gathered
 	moreKeys [][][]byte // that follow key: see keyTasks
 }
@@ -172,6 +175,10 @@ func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(
 
 // Scan implements sql.Source.
 func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
+	if q.paging.isInStoredOrder() {
+		q.scanInStoredOrder(x, node, need, yield)
+		return
+	}
 	if q.locked[node.Number] == nil && !node.Table.Virtual {
 		if keys := node.Keys(x); keys != nil && keys.Union != nil && fault.KeyLookup.Take() {
 			operators.RowsOf(x, q.union(node, keys.Union), need)(yield)
@@ -190,6 +197,7 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
 			o.next = nil
 		}
+		q.expectRows(x, progress.given)
 		return o.give(yield)
 	})
 	if !ended {
@@ -349,14 +357,28 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		}
 		return q.lookupTasks(x, node, keys)
 	}
+	if node.IsFull(x) {
+		q.beforeFullScan(node)
+	}
+	return q.ringTasks(x, node), sql.ByToken
+}
+
+// beforeFullScan is the one place at which a query is found to scan a whole table.
+func (q *query) beforeFullScan(node *sql.Scan) {
+	if !q.exec.Guardrails().AllowFiltering {
+		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
+			"restrict the partition key", node.Table.FullName())
+	}
+	q.warnings.add(q.ScanWarning(node))
+}
+
+// ringTasks is tasks for a scan of all tokens. They are in the order of the ring.
+func (q *query) ringTasks(x *eval.Run, node *sql.Scan) (list []task) {
 	q.preferPublished(node.Table)
 	q.pinNextToo()
-	if q.guardLoad(x, node); !q.exec.Guardrails().AllowFiltering {
-		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
-			"restrict the partition key", node.Table.Name)
-	}
+	q.guardLoad(x, node)
 	if node.Table.View != nil { // each of its pages asks the whole ring
-		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, sql.ByToken
+		return []task{{Range: wholeRing}}
 	}
 	place, _ := placement(q.Cluster.View(), node)
 	bits := q.sliceBitsOf(x, node)
@@ -368,7 +390,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		nearby := bits == 0 && node.Table.Series != nil
 		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}, nearby: nearby}), end
 	}
-	return list, sql.ByToken
+	return list
 }
 
 // lookupTasks is tasks for reads by key or index.
@@ -421,7 +443,8 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil || t.replaces != nil || s.private || s.node.Table.Options.Everywhere() || len(s.plan.Text) > maxSentText {
+	if t.key != nil || t.replaces != nil || t.resumed || s.private || s.node.Table.Options.Everywhere() ||
+		len(s.plan.Text) > maxSentText {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)
@@ -498,7 +521,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	cached := false
 	if s.node.Table.Series != nil {
 		p, cached = s.seriesPage(ctx, t)
-	} else if t.key == nil {
+	} else if t.key == nil && !t.resumed {
 		var why rowOrigin
 		if p, why = s.cachedPage(ctx, t); why != fromCache {
 			defer func() { s.origins[why].Add(int64(p.read)) }()
@@ -508,12 +531,8 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	if !cached && len(t.moreKeys) > 0 {
 		p = s.pageOfKeys(ctx, t)
 	} else if !cached {
-		values := t.key
-		if t.key == nil {
-			values = bounds(t.Range)
-		}
-		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
-		if t.few > 0 && t.After == nil {
+		params := &exec.Params{Values: t.values(), PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
+		if t.few > 0 && (t.After == nil || t.resumed) {
 			params.PageSize = min(t.few, pageRows)
 		}
 		if s.quiet.isRequired() {

@@ -9,18 +9,20 @@ import (
 
 // fixPeriods evaluates the times of the scans that read the past. They travel with the terms, so all nodes use the same.
 func (q *query) fixPeriods(ctx context.Context) error {
-	var now int64
 	for _, s := range q.Scans {
 		if s.Past == nil {
 			continue
 		}
-		if now == 0 {
-			now, q.terms.Periods = q.exec.Cluster().Timestamp(), make([]plan.Period, len(q.Scans))
+		if q.terms.Periods == nil {
+			q.terms.Periods = make([]plan.Period, len(q.Scans))
+		}
+		if q.clock == 0 {
+			q.clock = q.exec.Cluster().Timestamp()
 		}
 		err := q.guard(func() {
 			x := q.newRun(ctx)
 			defer x.Close()
-			q.terms.Periods[s.Number] = s.Past.Period(x, now)
+			q.terms.Periods[s.Number] = s.Past.Period(x, q.clock)
 		})
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ func Parse(source string) (s *Statement, err *Error) {
 		p.unsupported("WITH CHECK OPTION is not supported, because views are read-only")
 	}
 	s.End = p.last
-	p.accept("allow", "filtering")
+	s.AllowFiltering = p.accept("allow", "filtering")
 	for p.is(";") {
 		p.next()
 	}

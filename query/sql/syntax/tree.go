@@ -16,6 +16,7 @@ type Statement struct {
 	Markers          []string // their names; "" of ? and $1
 	Locks            bool     // it has FOR UPDATE or FOR SHARE
 	Evident          bool     // it has what nobody writes who means CQL
+	AllowFiltering   bool
 }
 
 // View is the one that a statement makes or drops.

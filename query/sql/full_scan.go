@@ -1,0 +1,42 @@
+package sql
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql/eval"
+)
+
+// IsFull reports whether a scan reads its whole table, because no key, index or tag narrows it. EXPLAIN shows such a
+// scan without "by". The answer depends on the values of the run, and for the inner side of a join on the rows so far.
+func (s *Scan) IsFull(x *eval.Run) bool {
+	return !s.Table.Virtual && s.Keys(x) == nil && s.KeyFilter(x) == nil
+}
+
+const scanWarningPrefix = "This query scans the whole table "
+
+func isScanWarning(text string) bool { return strings.HasPrefix(text, scanWarningPrefix) }
+
+// ScanWarning returns the statement's warning of a full scan, if it gives one. A log table has no key to name.
+func (s *Statement) ScanWarning(scan *Scan) []string {
+	t := scan.Table
+	if !s.WarnsOfScans || t.IsLog() {
+		return nil
+	}
+	narrow := "a selective condition on an indexed column"
+	if t.HiddenKey() == nil {
+		narrow = fmt.Sprintf("its partition key (%s) or %s", strings.Join(build.Names(t.PartitionKey), ", "), narrow)
+	}
+	return []string{fmt.Sprintf("%s%s. To avoid that, give %s. To accept it, add ALLOW FILTERING",
+		scanWarningPrefix, t.FullName(), narrow)}
+}
+
+// InheritWarnings gives a statement that was planned again as SQL the warnings that the choice of SQL had caused.
+func InheritWarnings(fresh, old *plan.Plan) {
+	was, wasSQL := old.Body.(*Statement)
+	if now, isSQL := fresh.Body.(*Statement); isSQL && wasSQL {
+		fresh.Warnings, now.WarnsOfScans = old.Warnings, was.WarnsOfScans
+	}
+}
