@@ -20,7 +20,8 @@ func TestWithRandomSizes(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Run("sql", func(t *testing.T) {
 		sizetest.Rerun(t, 1, "TestAnswers", "TestTimeSeriesAnswers", "TestRandomJoinsAreTheSameWhereverTheyRun",
-			"TestShufflesChangeNoAnswer", "TestBlocksAreNeverStale", "TestEqualValuesGroupAndJoinAcrossNodes")
+			"TestShufflesChangeNoAnswer", "TestBlocksAreNeverStale", "TestEqualValuesGroupAndJoinAcrossNodes",
+			"TestPagesContinueWithoutTheirCursor")
 	})
 	t.Run("pgwire", func(t *testing.T) {
 		sizetest.Rerun(t, 2, "TestAsPostgreSQL", "TestDatabaseAsPostgreSQL", "TestWritesInsideWith",

@@ -179,7 +179,7 @@ func TestPagesContinueWithoutTheirCursor(t *testing.T) {
 				first.write("DELETE FROM %s WHERE id = %d", table.written(), id)
 			}
 		}
-		for range testscale.Count(4, 12, 1000) {
+		for range testscale.Count(3, 6, 1000) {
 			q := randomPagedQuery(p.r, table.name)
 			if p.check(q, nil); q.limit == "" {
 				p.check(q, change)

@@ -141,6 +141,8 @@ func New(x *exec.Executor, o Options) *Runner {
 	r.blocks.Limit, r.disk = o.BlockBytes, colcache.NewDisk(o.Disk, o.Logger)
 	o.Disk.Metrics.GaugeFunc("nodedb_sql_columnar_cache_memory_bytes", "Memory used by the columnar cache.",
 		func() float64 { return float64(r.blocks.Bytes()) })
+	o.Disk.Metrics.GaugeFunc("nodedb_sql_results_memory_bytes", "Memory of SQL results that wait for a client to fetch a page.",
+		func() float64 { return float64(r.waitingBytes()) })
 	r.blocks.Shrink, r.scanned = (*block).shrunk, make(chan struct{}, 1)
 	if o.BlockBytes > 0 {
 		r.running.Go(r.followChanges)

@@ -200,3 +200,15 @@ func (r *Runner) Reclaim() {
 	_ = r.evict(errShortOfMemory, func(c *cursor) bool { return isLarge(c) && c.isDispensable() }) ||
 		r.evict(errShortOfMemory, isLarge)
 }
+
+// waitingBytes returns the memory of the cursors that wait for their clients.
+func (r *Runner) waitingBytes() (n int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, c := range r.mu.cursors {
+		if c.idle.Load() != 0 {
+			n += c.memory.Held()
+		}
+	}
+	return n
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -298,7 +299,16 @@ func (q *query) fallback() coordinator.Fallback {
 	case q.whole.repeatable:
 		return coordinator.IfNeverHad
 	}
-	return coordinator.IfUnavailable
+	return q.fallbackOfLevel()
+}
+
+// fallbackOfLevel lets a query do without its snapshot only where it would otherwise depend on another datacenter.
+func (q *query) fallbackOfLevel() coordinator.Fallback {
+	isElsewhere := func(n *vnodes.Node) bool { return n.DC != q.DC }
+	if q.terms.Level.Local() && slices.ContainsFunc(q.Cluster.View().Ring.Nodes(), isElsewhere) {
+		return coordinator.IfUnavailable
+	}
+	return coordinator.NoFallback
 }
 
 // joinSnapshot has a task of another node's query read that query's snapshot.

@@ -193,6 +193,7 @@ func (s *Shortcut) Reset() {
 //	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
+//	query/integration        TestPagesContinueWithoutTheirCursor             a cursor that has the page after a position
 //	query/integration        TestThinningChangesNoAnswer                     samples that PromQL does not need
 //	query/sql/eval           TestDecimalsAreExact                            arithmetic on decimals of 64 bits
 //	query/sql/eval           TestDecimalsBecomeTheNearestFloat               their conversion to floats

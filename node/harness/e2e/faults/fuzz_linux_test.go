@@ -23,7 +23,6 @@ import (
 	"github.com/nodedb/nodedb/node/harness/e2e"
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/query/cql/conformance"
-	"github.com/nodedb/nodedb/query/sql/distributed"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -81,7 +80,6 @@ func TestFuzzedNode(t *testing.T) {
 		all.Wait()
 		cancel()
 		checkFuzzedNode(t, n)
-		evictWaitingResults(t, n)
 		awaitNoRequestMemory(t, n)
 		if time.Now().After(end) {
 			break
@@ -200,26 +198,14 @@ func saveEvidence(t *testing.T, n *localcluster.Node, fuzzers []*fuzzer) {
 	t.Logf("the node's log and the last inputs are in %s", dir)
 }
 
-// evictWaitingResults ends the SQL results whose first page a CQL client has taken. They rightly outlive its connection,
-// because a driver may ask for the next page on another. Results that hold next to no memory take all their places.
-func evictWaitingResults(t *testing.T, n *localcluster.Node) {
-	t.Helper()
-	c := e2e.Dial(t, n)
-	defer func() { _ = c.Close() }()
-	for range distributed.MaxQueries {
-		res, err := c.Query(t.Context(), "SELECT * FROM generate_series(1, 2)", &wire.Params{Consistency: 1, PageSize: 1})
-		if err != nil || res.PageState == nil {
-			t.Fatal("no result that waits: ", err)
-		}
-	}
-}
-
 // awaitNoRequestMemory waits until the node has dropped the work of the clients that hung up, and released its memory.
+// SQL results rightly outlive their connections, because a driver may ask for the next page on another.
 func awaitNoRequestMemory(t *testing.T, n *localcluster.Node) {
 	t.Helper()
 	e2e.Eventually(t, func() string {
-		if _, text := e2e.HTTPDo(t, n, "GET", "/metrics", ""); !strings.Contains(text, "\nnodedb_request_memory_bytes 0\n") {
-			return "all clients are gone, and nodedb_request_memory_bytes is not 0"
+		used, ofResults := e2e.MetricOf(t, n, "nodedb_request_memory_bytes"), e2e.MetricOf(t, n, "nodedb_sql_results_memory_bytes")
+		if used > ofResults {
+			return fmt.Sprintf("all clients are gone, and requests hold %v bytes, of which results have %v", used, ofResults)
 		}
 		return ""
 	})
