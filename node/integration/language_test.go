@@ -38,7 +38,9 @@ func outcome(res *wire.Result, err error) string {
 	if len(res.Columns) == 0 {
 		return "done"
 	}
-	warnings := slices.DeleteFunc(res.Warnings, func(w string) bool { return w == "Aggregation query used without partition key" })
+	warnings := slices.DeleteFunc(res.Warnings, func(w string) bool {
+		return w == "Aggregation query used without partition key" || strings.HasPrefix(w, "This query scans the whole table")
+	})
 	return fmt.Sprintf("%s %s %v", res.Payload[wire.PayloadEngine], res.Columns[0].Type, warnings)
 }
 

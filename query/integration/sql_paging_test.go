@@ -355,6 +355,8 @@ func TestNoClientEvictsAnothersResult(t *testing.T) {
 	expect("has restarted", ann, grouped, own)
 }
 
+func isScanWarning(w string) bool { return strings.HasPrefix(w, "This query scans the whole table") }
+
 func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 	c := startSQL(t, 1, 1)[0]
 	c.must("CREATE TABLE m (room int, day int, seq int, tag int, PRIMARY KEY ((room, day), seq))")
@@ -374,7 +376,7 @@ func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
-		return slices.ContainsFunc(res.Warnings, func(w string) bool { return strings.Contains(w, "scans the whole table") })
+		return slices.ContainsFunc(res.Warnings, isScanWarning)
 	}
 	allowed := config.Default().Guardrails
 	forbidden := allowed
@@ -397,7 +399,8 @@ func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 	if warns("SELECT seq FROM m WHERE room = 1 ORDER BY tag ALLOW FILTERING") || warns("SELECT * FROM system.local x") {
 		t.Error("a warning of a scan that was asked for, or of a system table")
 	}
-	if c.session.Direct = true; !warns("SELECT seq FROM m WHERE room = 1") || warns("SELECT seq FROM m WHERE room = 1 AND day = 1 AND seq > 0 AND tag > 1") {
+	c.session.Direct = true
+	if !warns("SELECT seq FROM m WHERE room = 1") || warns("SELECT seq FROM m WHERE room = 1 AND day = 1 AND tag > 1") {
 		t.Error("the plain query of the shell and HTTP")
 	}
 	if c.session.Language = query.LanguageSQL; warns("SELECT seq FROM m WHERE room = 1 ORDER BY tag") {

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,13 +14,14 @@ import (
 
 const taggedPoints = "CREATE TABLE t (tags frozen<map<text, text>>, at timestamp, v double, PRIMARY KEY (tags, at))"
 
-// warns checks a statement's warnings: one with a text, or for "" none.
+// warns checks a statement's warnings, apart from those of scans: one with a text, or for "" none.
 func (c *sqlClient) warns(statement, want string) {
 	c.t.Helper()
 	res, err := c.Engine().Query(c.t.Context(), &c.session, statement, &c.params)
 	if err != nil {
 		c.t.Fatalf("%s: %v", statement, err)
 	}
+	res.Warnings = slices.DeleteFunc(res.Warnings, isScanWarning)
 	if got := strings.Join(res.Warnings, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 		c.t.Errorf("%s warns of %q, want %q", statement, got, want)
 	}

@@ -2,18 +2,12 @@ package sql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/sql/eval"
 )
-
-// IsFull reports whether a scan reads its whole table, because no key, index or tag narrows it. EXPLAIN shows such a
-// scan without "by". The answer depends on the values of the run, and for the inner side of a join on the rows so far.
-func (s *Scan) IsFull(x *eval.Run) bool {
-	return !s.Table.Virtual && s.Keys(x) == nil && s.KeyFilter(x) == nil
-}
 
 const scanWarningPrefix = "This query scans the whole table "
 
@@ -23,6 +17,11 @@ func isScanWarning(text string) bool { return strings.HasPrefix(text, scanWarnin
 func (s *Statement) ScanWarning(scan *Scan) []string {
 	t := scan.Table
 	if !s.WarnsOfScans || t.IsLog() {
+		return nil
+	}
+	// The rollups that stand for expired points are no item of FROM. The scan of the points has the warning.
+	hasRollups := func(points *Scan) bool { return points.withRollups }
+	if scan.item == "" && !hasRollups(scan) && slices.ContainsFunc(s.Scans, hasRollups) {
 		return nil
 	}
 	narrow := "a selective condition on an indexed column"

@@ -20,17 +20,17 @@ func TestQueryThatLosesItsSnapshotFails(t *testing.T) {
 		s.machines[2].crash(disk.Cut{})
 		time.Sleep(20 * time.Second)
 		engine, session := s.machines[0].alive().running().Engine(), &query.Session{}
-		res, err := engine.Query(t.Context(), session, text, &query.Params{Level: consistency.LocalQuorum, PageSize: 1})
+		res, err := engine.Query(s.t.Context(), session, text, &query.Params{Level: consistency.LocalQuorum, PageSize: 1})
 		if err != nil {
-			t.Fatal(err)
+			s.t.Fatal(err)
 		}
 		s.allOn()
 		time.Sleep(20 * time.Second)
 		s.machines[1].crash(disk.Cut{})
 		time.Sleep(20 * time.Second)
-		res, err = engine.Query(t.Context(), session, text, &query.Params{Level: consistency.LocalQuorum, PageState: res.PageState})
+		res, err = engine.Query(s.t.Context(), session, text, &query.Params{Level: consistency.LocalQuorum, PageState: res.PageState})
 		if err == nil || !strings.Contains(err.Error(), "too few replicas have the snapshot") {
-			t.Errorf("got %+v, %v", res, err)
+			s.t.Errorf("got %+v, %v", res, err)
 		}
 	})
 }

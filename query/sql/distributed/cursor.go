@@ -213,7 +213,7 @@ func (c *cursor) serve() {
 
 // endPage hands a full page to the client, and returns when the client asks for the next one.
 func (c *cursor) endPage(page *exec.Result) {
-	c.requirePositions()
+	c.onePage.exceed()
 	if !c.Writes() {
 		c.requireSnapshot()
 		c.whole.goOn()

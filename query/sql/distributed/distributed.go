@@ -234,8 +234,13 @@ func (r *Runner) begin(
 	if key, ok := q.isOneWrite(params); ok {
 		return q.writeOne(ctx, key)
 	}
-	if err := q.fixPosition(ctx, params, from); err != nil {
-		return nil, err
+	if from == nil {
+		q.onePage = newOnePage(params, q)
+	} else {
+		q.paging = &paging{q: q, at: *from, pageRows: params.PageSize}
+		if err := q.guard(func() { q.paging.begin(ctx) }); err != nil {
+			return nil, err
+		}
 	}
 	if err := q.fixPeriods(ctx); err != nil {
 		return nil, err

@@ -71,9 +71,59 @@ func decodePosition(b []byte) (_ *position, ok bool) {
 	return p, p.isAfterRow() && p.Order <= sql.KeyedPages
 }
 
+// resumable returns nil unless a statement's paging states can have positions. Equal masked keys would be one position.
+func resumable(st *sql.Statement, t *terms) *sql.Paging {
+	rows := st.Paging()
+	isMasked := func(c *schema.Column) bool { return c.Mask != nil }
+	if rows == nil || t.Masked != nil && slices.ContainsFunc(rows.Scan.Table.Key(), isMasked) {
+		return nil
+	}
+	return rows
+}
+
+// onePage ends a query that has begun without positions once it turns out to need them. The zero value never does.
+type onePage struct {
+	q    *query
+	rows int // of the page; 0: the query goes on as it is
+}
+
+func newOnePage(params *exec.Params, q *query) onePage {
+	// A transaction's result ends with it, and that of a PostgreSQL client with its connection.
+	isBound := params.Buffer != nil || params.Draft != nil || q.plan.Settings != nil && q.plan.Settings.PID != 0
+	if isBound || params.PageSize <= 0 || !q.exec.Has(feature.PastColumnMarks) {
+		return onePage{}
+	}
+	return onePage{q, params.PageSize}
+}
+
+// exceed says that the result has a second page.
+func (o *onePage) exceed() {
+	if o.rows > 0 && resumable(o.q.Statement, &o.q.terms) != nil {
+		eval.Fail(errNeedsPositions)
+	}
+	o.rows = 0
+}
+
+// expect is exceed as soon as a scan has found more rows than the page holds, so that they are sorted only once.
+func (o *onePage) expect(x *eval.Run, found int) {
+	if o.rows == 0 || found <= o.rows {
+		return
+	}
+	rows := resumable(o.q.Statement, &o.q.terms)
+	if rows == nil {
+		o.rows = 0
+		return
+	}
+	offset, count := rows.Bounds(x)
+	if (count < 0 || count > int64(o.rows)) && int64(found-o.rows) > offset {
+		eval.Fail(errNeedsPositions)
+	}
+}
+
 // paging follows the position of a query whose statement is a sql.Paged. A nil paging does nothing.
 type paging struct {
 	*sql.Paged
+	q        *query
 	at       position // after the rows that were passed
 	pageRows int
 
@@ -82,69 +132,28 @@ type paging struct {
 	passed  int            // rows of that batch
 }
 
-// resumable returns nil unless the query's paging states can have positions. Equal masked keys would be one position.
-func (q *query) resumable() *sql.Paging {
-	rows := q.Paging()
-	isMasked := func(c *schema.Column) bool { return c.Mask != nil }
-	if rows == nil || q.terms.Masked != nil && slices.ContainsFunc(rows.Scan.Table.Key(), isMasked) {
-		return nil
+// begin replaces the query's statement by the one that continues at the position, or fails.
+func (p *paging) begin(ctx context.Context) {
+	q, at := p.q, &p.at
+	rows := resumable(q.Statement, &q.terms)
+	switch {
+	case rows == nil, at.isAfterRow() && at.Statement != p.statementMark(rows):
+		eval.Fail(errState)
+	case at.isAfterRow():
+		q.terms.Millis, q.terms.Micros, q.terms.Began, q.clock = at.Millis, at.Micros, at.Began, at.Clock
+		if rows.OrdersByTTL() { // Otherwise the rows that have expired since are left out.
+			q.terms.Seconds = at.Seconds
+		}
+	default:
+		p.chooseFirstPosition(ctx, rows)
 	}
-	return rows
+	q.terms.Position = &sql.Position{Order: at.Order, After: at.after, Left: at.Left}
+	p.Paged = rows.At(*q.terms.Position)
+	q.Statement = p.Statement
 }
 
-// requirePositions ends a query that could have positions, and was begun without.
-func (q *query) requirePositions() {
-	if q.onePage > 0 && q.resumable() != nil {
-		eval.Fail(errNeedsPositions)
-	}
-	q.onePage = 0
-}
-
-// expectRows is requirePositions as soon as a scan has found more rows than fit a page, so that they are sorted only once.
-func (q *query) expectRows(x *eval.Run, found int) {
-	if q.onePage == 0 || found <= q.onePage {
-		return
-	}
-	if rows := q.resumable(); rows == nil {
-		q.onePage = 0
-	} else if offset, count := rows.Bounds(x); (count < 0 || count > int64(q.onePage)) && int64(found-q.onePage) > offset {
-		eval.Fail(errNeedsPositions)
-	}
-}
-
-// fixPosition replaces the statement by the one that continues at a position, unless that is nil.
-func (q *query) fixPosition(ctx context.Context, params *exec.Params, from *position) error {
-	if from == nil {
-		// A transaction's result ends with it, and that of a PostgreSQL client with its connection.
-		isBound := params.Buffer != nil || params.Draft != nil || q.plan.Settings != nil && q.plan.Settings.PID != 0
-		if !isBound && q.exec.Has(feature.PastColumnMarks) {
-			q.onePage = max(0, params.PageSize)
-		}
-		return nil
-	}
-	return q.guard(func() {
-		rows, at := q.resumable(), *from
-		if rows == nil {
-			eval.Fail(errState)
-		}
-		if at.isAfterRow() {
-			q.terms.Millis, q.terms.Micros, q.terms.Began, q.clock = at.Millis, at.Micros, at.Began, at.Clock
-			if rows.OrdersByTTL() { // Otherwise the rows that have expired since are left out.
-				q.terms.Seconds = at.Seconds
-			}
-		} else {
-			at = q.firstPosition(ctx, rows)
-		}
-		q.terms.Position = &sql.Position{Order: at.Order, After: at.after, Left: at.Left}
-		if from.isAfterRow() && at.Statement != q.statementMark(rows, at.Order) {
-			eval.Fail(errState)
-		}
-		q.paging = &paging{Paged: rows.At(*q.terms.Position), at: at, pageRows: params.PageSize, reading: at.Read}
-		q.Statement = q.paging.Statement
-	})
-}
-
-func (q *query) firstPosition(ctx context.Context, rows *sql.Paging) (at position) {
+func (p *paging) chooseFirstPosition(ctx context.Context, rows *sql.Paging) {
+	q, at := p.q, &p.at
 	x := q.newRun(ctx)
 	defer x.Close()
 	defer x.Pace.End()
@@ -152,20 +161,20 @@ func (q *query) firstPosition(ctx context.Context, rows *sql.Paging) (at positio
 		q.clock = q.exec.Cluster().Timestamp()
 	}
 	at.Order = rows.ChooseOrder(x)
-	at.Statement = q.statementMark(rows, at.Order)
+	at.Statement = p.statementMark(rows)
 	_, at.Left = rows.Bounds(x)
 	at.Seconds, at.Millis, at.Micros, at.Began, at.Clock = q.terms.Seconds, q.terms.Millis, q.terms.Micros, q.terms.Began, q.clock
-	return at
 }
 
 // statementMark is the same for runs in which a position means the same.
-func (q *query) statementMark(rows *sql.Paging, order sql.PageOrder) uint64 {
+func (p *paging) statementMark(rows *sql.Paging) uint64 {
+	q := p.q
 	b := fmt.Appendf(nil, "%d %d %d %q %q", sql.Semantics, resultMark(q.plan), rows.Scan.Table.Storage, q.terms.Identity, q.Views)
 	b = q.plan.Settings.Shared().AppendKey(b)
 	for _, v := range q.terms.Values {
 		b = types.AppendElement(b, v)
 	}
-	return xxhash.Sum64(rows.At(sql.Position{Order: order}).AppendMeaning(b, q.terms.Masked != nil))
+	return xxhash.Sum64(rows.At(sql.Position{Order: p.at.Order}).AppendMeaning(b, q.terms.Masked != nil))
 }
 
 // withKeys adds the columns of a position to those of the result.
@@ -211,19 +220,19 @@ func (p *paging) appendPosition(state []byte) []byte {
 
 func (p *paging) isInStoredOrder() bool { return p != nil && p.at.Order != sql.SortedPages }
 
-// scanInStoredOrder is Scan for a query whose positions are places in the table. It ends each task before it takes the
+// scan is Scan for a query whose positions are places in the table. It ends each task before it takes the
 // rows of the next.
-func (q *query) scanInStoredOrder(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
-	todo, where := q.orderedTasks(x, node)
-	s := q.newScan(node, need, where)
-	if q.paging.Last != nil {
+func (p *paging) scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
+	todo, where := p.tasks(x, node)
+	s := p.q.newScan(node, need, where)
+	if p.Last != nil {
 		todo = s.tasksAfter(todo)
 	} else if where.ByToken {
-		todo = q.gathered(node, todo)
+		todo = p.q.gathered(node, todo)
 	}
 	describe := func(t *task) { t.Scan, t.Need = node.Number, need }
 	give := func(t *task, o *outcome) bool {
-		q.paging.reading = uint32(t.number)
+		p.reading = uint32(t.number)
 		return o.give(yield)
 	}
 	s.each(x, todo, describe, func(t *task, o *outcome) bool {
@@ -234,20 +243,17 @@ func (q *query) scanInStoredOrder(x *eval.Run, node *sql.Scan, need eval.Set, yi
 	})
 }
 
-// orderedTasks is tasks for the order of the position, whatever this node would choose now.
-func (q *query) orderedTasks(x *eval.Run, node *sql.Scan) ([]task, sql.Restriction) {
-	q.warnings.add(node.CheckExpired(x))
-	if q.paging.at.Order == sql.RingPages {
-		if node.KeyFilter(x) == nil {
-			q.beforeFullScan(node)
-		}
-		return q.ringTasks(x, node), sql.ByToken
+// tasks is query.tasks for the order of the position, whatever this node would choose now.
+func (p *paging) tasks(x *eval.Run, node *sql.Scan) ([]task, sql.Restriction) {
+	p.q.warnings.add(node.CheckExpired(x))
+	if p.at.Order == sql.RingPages {
+		return ringScan{p.q, node}.tasks(x), sql.ByToken
 	}
 	keys := node.ByPrimaryKey(x)
 	if keys == nil {
 		eval.Fail(errState)
 	}
-	todo, where := q.lookupTasks(x, node, keys)
+	todo, where := p.q.lookupTasks(x, node, keys)
 	for i := range todo {
 		todo[i].number = i
 	}

@@ -60,8 +60,8 @@ type query struct {
 	// makeRoom returns how many more rows the client's page takes. If it is full, it waits until the client asks for the
 	// next one. It is nil unless a cursor runs the query.
 	makeRoom func() int
-	// onePage, unless it is 0, is the size of the only page that the query may give before it has positions.
-	onePage int
+
+	onePage onePage
 	paging  *paging // nil: its paging states have no positions
 	clock   int64   // the timestamp to which its times of the past are relative; 0: it has none
 

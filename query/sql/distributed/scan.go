@@ -176,7 +176,7 @@ func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(
 // Scan implements sql.Source.
 func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
 	if q.paging.isInStoredOrder() {
-		q.scanInStoredOrder(x, node, need, yield)
+		q.paging.scan(x, node, need, yield)
 		return
 	}
 	if q.locked[node.Number] == nil && !node.Table.Virtual {
@@ -197,7 +197,7 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
 			o.next = nil
 		}
-		q.expectRows(x, progress.given)
+		q.onePage.expect(x, progress.given)
 		return o.give(yield)
 	})
 	if !ended {
@@ -357,23 +357,30 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		}
 		return q.lookupTasks(x, node, keys)
 	}
-	if node.IsFull(x) {
-		q.beforeFullScan(node)
-	}
-	return q.ringTasks(x, node), sql.ByToken
+	return ringScan{q, node}.tasks(x), sql.ByToken
 }
 
-// beforeFullScan is the one place at which a query is found to scan a whole table.
-func (q *query) beforeFullScan(node *sql.Scan) {
-	if !q.exec.Guardrails().AllowFiltering {
+// ringScan is a scan for which no key or index finds the rows. EXPLAIN shows it without "by", or "by tags".
+type ringScan struct {
+	q    *query
+	node *sql.Scan
+}
+
+// report is the one place at which a query is found to scan a whole table.
+func (r ringScan) report() {
+	if !r.q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
-			"restrict the partition key", node.Table.FullName())
+			"restrict the partition key", r.node.Table.FullName())
 	}
-	q.warnings.add(q.ScanWarning(node))
+	r.q.warnings.add(r.q.ScanWarning(r.node))
 }
 
-// ringTasks is tasks for a scan of all tokens. They are in the order of the ring.
-func (q *query) ringTasks(x *eval.Run, node *sql.Scan) (list []task) {
+// tasks returns the first task of each range, in the order of the ring.
+func (r ringScan) tasks(x *eval.Run) (list []task) {
+	q, node := r.q, r.node
+	if node.KeyFilter(x) == nil { // CQL needs no ALLOW FILTERING for tags either.
+		r.report()
+	}
 	q.preferPublished(node.Table)
 	q.pinNextToo()
 	q.guardLoad(x, node)

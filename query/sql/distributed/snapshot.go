@@ -299,13 +299,13 @@ func (q *query) fallback() coordinator.Fallback {
 	case q.whole.repeatable:
 		return coordinator.IfNeverHad
 	}
-	return q.fallbackOfLevel()
+	return fallbackAt(q.terms.Level, q.DC, q.Cluster.View().Ring)
 }
 
-// fallbackOfLevel lets a query do without its snapshot only where it would otherwise depend on another datacenter.
-func (q *query) fallbackOfLevel() coordinator.Fallback {
-	isElsewhere := func(n *vnodes.Node) bool { return n.DC != q.DC }
-	if q.terms.Level.Local() && slices.ContainsFunc(q.Cluster.View().Ring.Nodes(), isElsewhere) {
+// fallbackAt lets a query do without its snapshot only where it would otherwise depend on another datacenter.
+func fallbackAt(level consistency.Level, dc string, ring *vnodes.Ring) coordinator.Fallback {
+	isElsewhere := func(n *vnodes.Node) bool { return n.DC != dc }
+	if level.Local() && slices.ContainsFunc(ring.Nodes(), isElsewhere) {
 		return coordinator.IfUnavailable
 	}
 	return coordinator.NoFallback
