@@ -61,8 +61,10 @@ func (b *binder) valueCast(x *eval.Expr, name string) *eval.Expr {
 // Cautions are the warnings that every run of a statement gives.
 type Cautions []string
 
-// AlwaysWarns reports whether every run gives a warning. plan.Warned calls it.
-func (s *Statement) AlwaysWarns(text string) bool { return slices.Contains(s.Cautions, text) }
+// AlwaysWarns reports whether a warning is about the statement, and not about its values. plan.Warned calls it.
+func (s *Statement) AlwaysWarns(text string) bool {
+	return slices.Contains(s.Cautions, text) || isScanWarning(text)
+}
 
 // Caution adds a warning.
 func (c *Cautions) Caution(warning string) { *c = plan.AddCaution(*c, warning) }

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -295,7 +296,16 @@ func (q *query) fallback() coordinator.Fallback {
 	if q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable {
 		return coordinator.NoFallback
 	}
-	return coordinator.IfUnavailable
+	return fallbackAt(q.terms.Level, q.DC, q.Cluster.View().Ring)
+}
+
+// fallbackAt lets a query do without its snapshot only where it would otherwise depend on another datacenter.
+func fallbackAt(level consistency.Level, dc string, ring *vnodes.Ring) coordinator.Fallback {
+	isElsewhere := func(n *vnodes.Node) bool { return n.DC != dc }
+	if level.Local() && slices.ContainsFunc(ring.Nodes(), isElsewhere) {
+		return coordinator.IfUnavailable
+	}
+	return coordinator.NoFallback
 }
 
 // joinSnapshot has a task of another node's query read that query's snapshot.
