@@ -177,6 +177,9 @@ func (o Options) withDefaults() Options {
 // startInstance is Start.
 func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
 	o = o.withDefaults()
+	if o.FS == disk.Real() {
+		makeDataPrivate(o.Config, o.Logger)
+	}
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
 	defer func() { err = dir.Advise(err) }()
 	if err := dir.CheckLimit(); err != nil {

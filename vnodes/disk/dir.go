@@ -14,7 +14,7 @@ func MakeDir(fs FS, dir string) error {
 	if _, err := fs.Stat(dir); err == nil {
 		return nil
 	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, privateDir); err != nil {
 		return fmt.Errorf("make %s: %w", dir, err)
 	}
 	for parent := fs.PathDir(dir); ; parent = fs.PathDir(parent) {

@@ -12,8 +12,8 @@ import (
 // FS is the file system interface. Nothing in nodedb touches data files but through it.
 type FS = vfs.FS
 
-// Real is the operating system's file system.
-func Real() FS { return vfs.Default }
+// Real is the operating system's file system. Only the process's user can read what it creates.
+func Real() FS { return privateFS{vfs.Default} }
 
 // Memory returns an empty file system that lives in the process's memory.
 func Memory() FS { return vfs.NewMem() }

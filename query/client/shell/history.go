@@ -46,6 +46,9 @@ func openHistory(file string) (*history, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return h, err
 	}
+	if info, err := os.Lstat(file); err == nil && info.Mode().IsRegular() {
+		_ = os.Chmod(file, 0o600) // The history works without that.
+	}
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return h, nil
