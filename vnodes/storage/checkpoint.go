@@ -72,7 +72,7 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 }
 
 // Checkpoint makes a new directory, outside the store's, a store that Open opens: hard links to the SSTables of some tables. It has all writes up to one moment, no
-// earlier than the last Flush, and none after it. What it holds of other tables is incomplete.
+// earlier than the last Flush, and none after it. What it holds of other tables is incomplete, and Trim removes it.
 func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 	if err := e.enter(); err != nil {
 		return err

@@ -81,22 +81,9 @@ func inspectionOptions(fs vfs.FS) *pebble.Options {
 // CheckMetadata verifies that a checkpoint's manifest is whole, that the checkpoint opens, and that it has all files
 // that the manifest names. files has the content of each file by its name, or nil for a file that HasBlocks.
 func CheckMetadata(files map[string][]byte) error {
-	fs := vfs.NewMem()
-	for name, content := range files {
-		// Pebble would take a bad record for the manifest's end, and open an earlier state of the store.
-		if _, ok := manifestNumber(name); ok {
-			if end, _ := scanManifest(content); end < int64(len(content)) {
-				return fmt.Errorf("%w: %s has no valid record at byte %d", storeapi.ErrCorrupt, name, end)
-			}
-		}
-		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
-		if err != nil {
-			return err
-		}
-		_, err = f.Write(slices.Clone(content))
-		if err := errors.Join(err, f.Close()); err != nil {
-			return err
-		}
+	fs, err := metadataFS(files)
+	if err != nil {
+		return err
 	}
 	if _, err := checkVersion(formatFile, files[formatFile]); err != nil {
 		return err
@@ -112,6 +99,28 @@ func CheckMetadata(files map[string][]byte) error {
 		}
 	}
 	return errors.Join(err, db.Close())
+}
+
+// metadataFS returns a file system in memory with the files of CheckMetadata.
+func metadataFS(files map[string][]byte) (vfs.FS, error) {
+	fs := vfs.NewMem()
+	for name, content := range files {
+		// Pebble would take a bad record for the manifest's end, and open an earlier state of the store.
+		if _, ok := manifestNumber(name); ok {
+			if end, _ := scanManifest(content); end < int64(len(content)) {
+				return nil, fmt.Errorf("%w: %s has no valid record at byte %d", storeapi.ErrCorrupt, name, end)
+			}
+		}
+		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return nil, err
+		}
+		_, err = f.Write(slices.Clone(content))
+		if err := errors.Join(err, f.Close()); err != nil {
+			return nil, err
+		}
+	}
+	return fs, nil
 }
 
 // SalvageCopy cuts the damage out of the checkpoint in from, and makes a checkpoint of some of its tables in to. It returns
