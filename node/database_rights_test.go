@@ -83,12 +83,9 @@ func TestWhoMayUseADatabaseOverHTTP(t *testing.T) {
 func TestUnsetValueCannotProbeAMask(t *testing.T) {
 	const address = "127.46.32.1"
 	run := securedDatabase(t, address)
-	answer := run("CREATE TABLE d.t (k int PRIMARY KEY, pin text, n int)", "GRANT ALL PRIVILEGES ON d.t TO ann",
+	run("CREATE TABLE d.t (k int PRIMARY KEY, pin text, n int)", "GRANT ALL PRIVILEGES ON d.t TO ann",
 		"ALTER TABLE d.t ALTER pin MASKED WITH DEFAULT",
 		"ALTER TABLE d.t ADD digit text GENERATED ALWAYS AS (substr(pin, n, 1)) STORED")
-	if !strings.Contains(answer, "has no mask") {
-		t.Errorf("there is no warning in %s", answer)
-	}
 	c, err := wire.Dial(t.Context(), at(address, cqlPort), wire.ClientOptions{User: "ann", Password: "ann"})
 	if err != nil {
 		t.Fatal(err)

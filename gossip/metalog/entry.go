@@ -158,6 +158,8 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
+	case len(e.Change) > 0 && e.Change[0] > 14:
+		return 20
 	case e.Kind > EntryCaughtUp: // all that version 18 lacks
 		return 19
 	case len(e.Change) > 0 && e.Change[0] > 13:

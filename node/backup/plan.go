@@ -482,7 +482,7 @@ func (k *keyspacePlanner) completeTable(from *schema.Table, early bool) error {
 		if isSameTable(from, live) && counterpart(c, from, live).ID != c.ID {
 			k.note("Column %s of %s was dropped and added again since the backup, and gets the backup's values.", c.Name, to)
 		}
-		if early && to.incomplete && c.Mask != nil {
+		if early && to.incomplete && c.Own().Mask != nil {
 			statement := fmt.Sprintf("ALTER TABLE %s ALTER %s MASKED WITH system.%s(%s)",
 				to.quoted(), types.QuoteName(c.Name), c.Mask.Function, strings.Join(k.inCluster(c).MaskArguments(), ", "))
 			if err := k.add(&k.before, statement); err != nil {

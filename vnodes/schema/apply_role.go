@@ -20,8 +20,9 @@ const (
 
 // Flags of a RoleDef's bytes.
 const (
-	flagKeys = 1 << 5
-	flagSQL  = 1 << 6
+	flagKeys  = 1 << 5
+	flagSQL   = 1 << 6
+	flagToken = 1 << 7
 )
 
 // RoleDef is what a change does to the role that it names.
@@ -36,6 +37,8 @@ type RoleDef struct {
 	// SQL gives the change PostgreSQL's meaning, from version 13 on. A Grant of Owns replaces the owner. A new object
 	// belongs to Change.Owner, or takes over the grants on Resource. A GrantRole or a RevokeRole may be redundant.
 	SQL bool
+	// EndToken is a logout, for AlterRole; from version 15 on.
+	EndToken *TokenEnd
 }
 
 // Bytes of a RoleDef, and of the change's Owner before it:
@@ -43,6 +46,7 @@ type RoleDef struct {
 //	| owner | flags: bit 0 hash, 1 login is set, 2 login, 3 superuser is set, 4 superuser | hash | member | resource | permissions |
 //
 // With bit 5 of the flags, the access keys to add and those to revoke follow the hash. Bit 6 is RoleDef.SQL.
+// With bit 7, the two numbers of a TokenEnd precede the member.
 func (c *Change) appendRole(dst []byte) []byte {
 	d := &c.Role
 	var flags byte
@@ -64,8 +68,14 @@ func (c *Change) appendRole(dst []byte) []byte {
 	if d.changesKeys() {
 		flags |= flagKeys
 	}
+	if d.EndToken != nil {
+		flags |= flagToken
+	}
 	if dst = appendString(append(appendString(dst, c.Owner), flags), hash); d.changesKeys() {
 		dst = appendKeys(appendKeys(dst, d.AddKeys), d.RevokeKeys)
+	}
+	if d.EndToken != nil {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(d.EndToken.Number)), uint64(d.EndToken.Expired))
 	}
 	return appendNumber(appendString(appendString(dst, d.Member), d.Resource), int(d.Permissions))
 }
@@ -85,6 +95,9 @@ func (r *reader) role(c *Change) {
 	c.Role.SQL = flags&flagSQL != 0
 	if flags&flagKeys != 0 {
 		c.Role.AddKeys, c.Role.RevokeKeys = r.keys(nil), r.keys(nil)
+	}
+	if flags&flagToken != 0 {
+		c.Role.EndToken = r.tokenEnd()
 	}
 	c.Role.Member, c.Role.Resource = r.string("member"), r.string("resource")
 	c.Role.Permissions = Permissions(r.number("permissions", uint64(IsMember-1)))
@@ -198,6 +211,7 @@ func (r *Role) set(d *RoleDef) error {
 	if d.Superuser != nil {
 		r.Superuser = *d.Superuser
 	}
+	r.endToken(d.EndToken)
 	return r.changeKeys(d)
 }
 

@@ -240,6 +240,7 @@ func (e *edit) alterTable() (Target, error) {
 		}
 		t.Index()
 	}
+	t.maskGenerated()
 	if err := cmp.Or(t.checkTraits(), t.checkSeries(), t.checkTablespace(), t.checkOrdered(), t.checkMissing()); err != nil {
 		return Target{}, err
 	}

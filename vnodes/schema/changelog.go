@@ -44,6 +44,9 @@ type ChangeLog struct {
 	KeyNames []string `msgpack:",omitempty"`
 	// FormerMissing are the missing values that only the table's past still needs. From catalog version 15 on.
 	FormerMissing []FormerMissing `msgpack:",omitempty"`
+	// Shown is when cdc or history was set, if the log served only point-in-time recovery until then. Only superusers read
+	// the earlier changes. From catalog version 16 on.
+	Shown int64 `msgpack:",omitempty"`
 }
 
 // FormerName is a name under which consumers read a table before it was renamed. The field names are stored.
@@ -74,6 +77,8 @@ type History struct {
 // without effect, as earlier releases did. The field names are stored.
 type LogChange struct {
 	Time int64 // the proposer's clock, in microseconds
+	// Shows says that the log has served only point-in-time recovery so far; from change version 15 on.
+	Shows bool `msgpack:",omitempty"`
 
 	// An AlterTable with one of the following reports progress. It changes nothing if it comes too late.
 
@@ -255,6 +260,9 @@ func (e *edit) followLogOptions(t *Table, setsCDC bool) error {
 	} else {
 		next.Storage, next.Base, next.Epoch, next.Began = e.newStorage(), t.Storage, e.next.Epoch, e.ch.More.Log.Time
 		next.Starting, next.Created = e.ch.Op == AlterTable, e.ch.Op == CreateTable
+	}
+	if t.Log != nil && e.ch.More.Log.Shows {
+		next.Shown = e.ch.More.Log.Time
 	}
 	if want.streams != 0 && want.streams != next.Streams && t.Log != nil {
 		return about("WITH cdc", badOption("The number of streams cannot change from %d: "+

@@ -84,8 +84,8 @@ func (t *Table) more() (m tableMore, some bool) {
 		if c.Missing != nil {
 			m.Missing = append(m.Missing, storedMissing{c.Name, *c.Missing})
 		}
-		if !c.none() {
-			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: c.Rules})
+		if own := c.Own(); !own.none() {
+			m.Rules = append(m.Rules, ColumnRules{Column: c.Name, Rules: own})
 		}
 	}
 	for _, x := range t.Indexes.Unique() {
@@ -164,6 +164,9 @@ func (r *reader) tableMore(t *Table) {
 		if c := t.byName[one.Column]; c != nil {
 			c.Rules = one.Rules
 		}
+	}
+	if r.Err == nil {
+		t.maskGenerated()
 	}
 	if slices.ContainsFunc(t.Views, func(v *View) bool { return v == nil || v.checkStored(t) != nil }) {
 		r.fail("view of " + t.Name)

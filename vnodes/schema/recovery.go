@@ -140,3 +140,10 @@ func (e *edit) followRecoveryLog(t *Table) {
 	}
 	e.own(k).put(n)
 }
+
+// ShowsLog reports whether a change may open a log to all readers that has served only recovery: see LogChange.Shows.
+func (c *Catalog) ShowsLog(ch *Change) bool {
+	t, exists := c.Table(ch.Keyspace, ch.Name)
+	sets, _ := ch.LogOptions()
+	return sets && exists && ch.Op == AlterTable && t.LogsOnlyForRecovery()
+}

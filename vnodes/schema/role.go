@@ -163,6 +163,7 @@ type Role struct {
 
 	origin *roleOrigin // see RoleIdentity
 	keys   []int64     // see AccessKeys; nil: only FirstAccessKey
+	ended  []int64     // the tokens that logouts have ended, ascending; the first stands for all lower ones too
 }
 
 // Roles are all roles and service levels by name. Immutable.
@@ -284,13 +285,14 @@ func (a *Access) Holds(p Permissions, r Resource) bool {
 //	| name | hash | flags: bit 0 login, 1 superuser, 2 keys | member of: count, names | granted: count, then by name | resource | permissions | |
 //
 // With bit 2, which requires version 13, the numbers of the role's access keys follow the flags.
+// With bit 3, which requires version 16, the numbers of its ended tokens come next.
 // One of the roles may be PublicRole, and permissions may be beyond CQLPermissions.
 func (r *Roles) append(dst []byte) []byte {
 	dst = appendNumber(dst, len(r.all()))
 	for _, name := range slices.Sorted(maps.Keys(r.all())) {
 		one := r.byName[name]
 		dst = appendString(appendString(dst, name), one.Hash)
-		dst = one.appendKeyList(append(dst, one.flags()))
+		dst = one.appendEnded(one.appendKeyList(append(dst, one.flags())))
 		dst = appendNumber(dst, len(one.MemberOf))
 		for _, m := range one.MemberOf {
 			dst = appendString(dst, m)
@@ -310,7 +312,7 @@ func (r *Roles) size() int {
 	size := len(scratch)
 	for name, one := range r.all() {
 		scratch = one.appendKeyList(append(appendString(appendString(scratch[:0], name), one.Hash), 0))
-		scratch = appendNumber(appendNumber(scratch, len(one.MemberOf)), len(one.Granted))
+		scratch = appendNumber(appendNumber(one.appendEnded(scratch), len(one.MemberOf)), len(one.Granted))
 		for _, m := range one.MemberOf {
 			scratch = appendString(scratch, m)
 		}
@@ -332,6 +334,9 @@ func (r *reader) roles(version byte) *Roles {
 		one.Login, one.Superuser = flags&1 != 0, flags&2 != 0
 		if flags&4 != 0 {
 			one.keys = r.keys([]int64{})
+		}
+		if flags&8 != 0 {
+			one.ended = r.keys(nil)
 		}
 		for m := r.count("roles"); m > 0 && r.Err == nil; m-- {
 			one.MemberOf = append(one.MemberOf, r.string("role"))
@@ -362,6 +367,9 @@ func (r *Role) flags() (flags byte) {
 	}
 	if r.keys != nil {
 		flags |= 4
+	}
+	if r.ended != nil {
+		flags |= 8
 	}
 	return flags
 }

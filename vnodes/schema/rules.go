@@ -126,7 +126,7 @@ func (t *Table) Masked() bool {
 
 // createMask and createChecks write a column's rules as DESCRIBE prints them.
 func (c *Column) createMask(b *strings.Builder) {
-	if c.Mask == nil {
+	if c.Own().Mask == nil {
 		return
 	}
 	fmt.Fprintf(b, " MASKED WITH system.%s(%s)", c.Mask.Function, strings.Join(c.MaskArguments(), ", "))

@@ -21,7 +21,8 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 15, laid out as 14, where a column has a missing value. It may have no service levels.
+// The first byte is the version: 16, laid out as 15, where a role has ended tokens, or a log has Shown.
+// 15, laid out as 14, where a column has a missing value. It may have no service levels.
 // 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
 // 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
 // or is Provisional, or a bucket has rules, or a role has a list of access keys, or there are SQL's constraints, enums, sequences or databases:
@@ -37,7 +38,7 @@ import (
 //
 // Lists are a count and their members by name, columns in the order of SELECT *. The Digest is not written: it is a
 // hash of the same content without the roles, which are nothing that drivers have to read again.
-const catalogVersion = 15
+const catalogVersion = 16
 
 // Append writes the whole catalog (versioned, canonical); DecodeCatalog reads it. For the metadata log's snapshots.
 func (c *Catalog) Append(dst []byte) []byte {
@@ -83,6 +84,9 @@ func (c *Catalog) version() byte {
 	if c.Roles.hasKeyLists() {
 		version = 13
 	}
+	if c.Roles.hasEndedTokens() {
+		version = privateLayout
+	}
 	for _, k := range c.Keyspaces {
 		version = max(version, k.version(), k.Tables.version())
 	}
@@ -112,6 +116,8 @@ func (k *Keyspace) version() byte {
 func (t *Table) version() byte {
 	more, hasMore := t.more()
 	switch options := t.Options.Extra; {
+	case t.Log != nil && t.Log.Shown != 0:
+		return privateLayout
 	case more.Missing != nil, t.Log != nil && t.Log.FormerMissing != nil:
 		return missingValuesLayout
 	case more.hasVersion13(), t.Options.IsSequence(), hasAnyOption(bucketOptions, options):

@@ -42,6 +42,7 @@ var laterFields = map[string]*Change{
 	"More.Txn":         {Op: AlterTable, More: More{Txn: &TxnChange{}}},
 
 	"RoleDef.SQL":        {Op: Grant, Role: RoleDef{SQL: true}},
+	"RoleDef.EndToken":   {Op: AlterRole, Role: RoleDef{EndToken: &TokenEnd{}}},
 	"RoleDef.AddKeys":    {Op: AlterRole, Role: RoleDef{AddKeys: []int64{1}}},
 	"RoleDef.RevokeKeys": {Op: AlterRole, Role: RoleDef{RevokeKeys: []int64{1}}},
 }

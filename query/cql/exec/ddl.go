@@ -79,7 +79,7 @@ func (r *request) change(c *plan.Change) (*Result, error) {
 		res.Kind, res.Change = ResultSchemaChange, Change(target)
 		warning = strings.TrimSpace(warning + " " + fixed)
 	}
-	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()), unmaskedCopies(before, r.x.Catalog(), &ch),
+	res.Warnings = nonEmpty(warning, before.CompanionWarning(&ch, r.x.Catalog()),
 		before.ConsumerWarning(&ch, r.x.Catalog()),
 		exactMatchWarning(r.x.Catalog(), &ch))
 	return res, nil
@@ -216,25 +216,6 @@ func (x *Executor) builtAfterCommit(t *schema.Table, index *schema.Index) bool {
 	return exists && slices.ContainsFunc(stored.Indexes, func(staged *schema.Index) bool {
 		return staged.Storage == index.Storage && plan.NewSorted(stored, staged, x.compileFormula) == nil
 	})
-}
-
-// unmaskedCopies returns the warning for a change that has a column without a mask generated from a masked one, or "".
-func unmaskedCopies(before, after *schema.Catalog, ch *schema.Change) string {
-	warnings := func(catalog *schema.Catalog) (list []string) {
-		t, exists := catalog.Table(ch.Keyspace, ch.Name)
-		for i := 0; exists && i < len(t.Constraints.Generated); i++ {
-			g := t.Constraints.Generated[i]
-			for _, input := range t.ColumnsAt(g.Value.Columns) {
-				if c := t.ColumnAt(g.Column); input.Mask != nil && c.Mask == nil {
-					list = append(list, "column "+c.Name+" is generated from the real values of "+input.Name+
-						", and has no mask")
-				}
-			}
-		}
-		return list
-	}
-	old := warnings(before)
-	return strings.Join(slices.DeleteFunc(warnings(after), func(w string) bool { return slices.Contains(old, w) }), "; ")
 }
 
 // Fence returns once every write to a table has either ended, or will be checked under the table's present schema. A

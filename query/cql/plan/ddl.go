@@ -324,8 +324,8 @@ func (c *compiler) copyTable(ch *Change, from cql.Name) error {
 			ch.declare(col.Name, col.Declaration)
 		}
 		ch.Columns = append(ch.Columns, schema.ColumnDef{Name: col.Name, Type: col.Type.String(), Kind: col.Kind, Position: col.Position, Desc: col.Desc})
-		if col.Mask != nil || col.Checks != nil {
-			ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: col.Name, Rules: col.Rules})
+		if own := col.Own(); own.Mask != nil || own.Checks != nil {
+			ch.More.Rules = append(ch.More.Rules, schema.ColumnRules{Column: col.Name, Rules: own})
 		}
 	}
 	options := t.Options.Given()

@@ -130,7 +130,7 @@ func MaskNeeds(t *schema.Table, written func(*schema.Column) bool) (needs []Need
 	}
 	const mayCompare = schema.MayUnmask | schema.MaySelectMasked
 	for _, g := range t.Constraints.Generated {
-		if t.ColumnAt(g.Column).Mask == nil {
+		if t.ColumnAt(g.Column).Own().Mask == nil {
 			require(schema.MayUnmask, t.ColumnsAt(g.Value.Columns))
 		}
 	}

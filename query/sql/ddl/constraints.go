@@ -109,7 +109,7 @@ func (s *script) setGenerated(t *schema.Table, c *schema.Column, e *syntax.Expr,
 	}
 	g := &schema.Generated{Column: c.Ref()}
 	if e == nil {
-		return s.add(constraintPlan(t, schema.ConstraintChange{Generated: g}))
+		return s.addAll(endGeneration(t, c)...)
 	}
 	if g.Value, err = (expressions{s, t}).store(e, c, true); err != nil {
 		return err
@@ -147,6 +147,15 @@ func (s *script) addWorkWithout(t *schema.Table, checks []*schema.RowCheck, work
 		err = cmp.Or(err, s.addImplied(constraintPlan(t, schema.ConstraintChange{Check: k})))
 	}
 	return err
+}
+
+// endGeneration makes a generated column an ordinary one. An inherited mask becomes its own, because its values stay.
+func endGeneration(t *schema.Table, c *schema.Column) (plans []*plan.Plan) {
+	if c.InheritsMask() {
+		rules := schema.ColumnRules{Column: c.Name, Type: c.Type.String(), Rules: schema.Rules{Mask: new(*c.Mask)}}
+		plans = append(plans, alterPlan(t, schema.Change{More: schema.More{SetMask: true, Rules: []schema.ColumnRules{rules}}}))
+	}
+	return append(plans, constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref()}}))
 }
 
 // generatedFrom returns a generated column that depends on a column, or nil.

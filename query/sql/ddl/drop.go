@@ -230,7 +230,7 @@ func (d dropper) dropDependents(t *schema.Table, c *schema.Column) error {
 	}
 	var drops []*plan.Plan
 	if t.Constraints.GenerationOf(c) != nil {
-		drops = append(drops, constraintPlan(t, schema.ConstraintChange{Generated: &schema.Generated{Column: c.Ref()}}))
+		drops = endGeneration(t, c)
 	}
 	for _, k := range t.Constraints.Checks {
 		if slices.Contains(k.Condition.Columns, c.Ref()) {

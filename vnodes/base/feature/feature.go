@@ -13,6 +13,9 @@ func (f Feature) In(version byte) bool { return version >= byte(f) }
 const (
 	PastColumnMarks Feature = 20 // paging states of AS OF that notice other columns for gocql 1.x
 	InputMarks      Feature = 20 // a view of release 0.6.0 keeps its meaning in any database
+	SealedStates    Feature = 20 // paging states are encrypted for roles that may not see their keys
+	Logout          Feature = 20 // tokens have numbers, by which a logout ends them
+	ShownLogs       Feature = 20 // a log that served only recovery records when cdc was set
 )
 
 // What decides the meaning of stored entries of the metadata log, and of backups. These stay for good.

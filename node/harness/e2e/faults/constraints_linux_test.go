@@ -116,8 +116,7 @@ func TestDatabaseKeepsItsConstraints(t *testing.T) {
 	e2e.Ask(t, n, consistency.Quorum, "DELETE FROM shop.p WHERE id = 1")
 	e2e.Operate(t, 2, "foreign key", "undo", "shop.c", "--from", from, "--deletions", "--yes", e2e.HostFlag(n))
 	expect(t, shop, "SELECT count(*) FROM c", "1")
-	e2e.Operate(t, 0, "twice is generated from the real values", "shell", e2e.CQLHost(n), "-e",
-		"ALTER TABLE shop.p ALTER n MASKED WITH DEFAULT")
+	e2e.Ask(t, n, consistency.Quorum, "ALTER TABLE shop.p ALTER n MASKED WITH DEFAULT")
 
 	e2e.Operate(t, 1, "merged rows could violate", "restore", folder, "shop", "--merge", e2e.HostFlag(n))
 	e2e.Operate(t, 0, "", "restore", folder, "shop", "--as", "copied", e2e.HostFlag(n))
