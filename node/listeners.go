@@ -90,7 +90,7 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 			Authorizes: n.Config.Authorizer == "CassandraAuthorizer", Passwords: n.security.Passwords,
 			CertificateRoles: n.Config.CertificateRoles},
 		Activity: &n.activity, Traces: n.cluster.traces, ReadOnly: n.ReadOnly, Scheduler: n.jobs.Scheduler(),
-		Release: n.Release, PrepareFiles: n.layerFiles.Prepare,
+		Release: n.Release, PrepareFiles: n.layerFiles.Prepare, PagingSecrets: pagingSecrets(n.security.Passwords, n.log),
 	}
 	if n.security.Audit != nil { // not a nil *Log in an interface
 		o.Audit = n.security.Audit

@@ -122,6 +122,7 @@ type shared struct {
 	peers     *PreparedPeers // nil: no other node is asked for a statement
 	drafts    *draft.Keeper
 	base      *Engine // the engine without a draft
+	states    stateSeal
 }
 
 // Auditor hears what was run. err says how it ended; several plans are a batch, and none is a text that is no statement. Who isn't wanted needn't be told of.
@@ -143,6 +144,7 @@ type Options struct {
 	Scheduler       *sched.Scheduler     // nil: no request waits
 	PrepareFiles    draft.PrepareFiles   // nil: large transactions publish all rows by writes
 	ReadOnly        string               // why clients may change nothing; "": they may
+	PagingSecrets   func() [][]byte      // the same on all nodes, and never empty; nil: no paging state is sealed
 }
 
 // DefaultMaxPrepared is how many prepared statements are kept where Options don't say.
@@ -166,7 +168,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
 	e.drafts.PrepareFiles = o.PrepareFiles
-	e.scheduler, e.version = o.Scheduler, o.Release
+	e.scheduler, e.version, e.states = o.Scheduler, o.Release, o.PagingSecrets
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
 	}
@@ -245,7 +247,7 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	if _, ok := planned.Body.(planner.SetLanguage); ok { // it is no part of a transaction
 		return e.runBody(ctx, s, planned, p)
 	}
-	return s.Run(ctx, e.ForSessions(), planned, p)
+	return e.runSealed(ctx, s, planned, p)
 }
 
 // runBody hands a plan to the part of the engine that runs it.

@@ -115,6 +115,9 @@ func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 
 // Abandon frees what this node keeps for the later pages of a result. Only SQL keeps anything.
 func (e *Engine) Abandon(pageState []byte) {
+	if e.states.isSealed(pageState) {
+		pageState, _ = e.states.open(pageState)
+	}
 	if e.sql != nil && len(pageState) > 0 {
 		e.sql.Abandon(pageState)
 	}
