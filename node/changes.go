@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -58,7 +59,8 @@ func (c *cluster) withLogChange(ch *schema.Change) *schema.Change {
 		return ch
 	}
 	own := *ch
-	own.More.Log = &schema.LogChange{Time: c.clock.Now()}
+	shows := c.Catalog().ShowsLog(ch) && feature.ShownLogs.In(c.ProtocolVersion())
+	own.More.Log = &schema.LogChange{Time: c.clock.Now(), Shows: shows}
 	return &own
 }
 

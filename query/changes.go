@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/nodedb/nodedb/coordinator/changes"
@@ -64,6 +65,9 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 	var planned *plan.Plan
 	var catalog *schema.Catalog
 	r.Release = e.version
+	if r.After, err = e.exec.LogShownAfter(s.Identity, t); err != nil {
+		return nil, err
+	}
 	return changefeed.Open(ctx, e.exec, cluster.Changes(), t, r, func(t *schema.Table) (_ *schema.Table, masks map[string]*plan.Expr, err error) {
 		if now := e.exec.Catalog(); now != catalog {
 			m := e.meter(ctx)
@@ -78,6 +82,9 @@ func (e *Engine) OpenChanges(ctx context.Context, s *Session, keyspace, table st
 		}
 		if err := e.allow(s, planned); err != nil {
 			return nil, nil, err
+		}
+		if after, err := e.exec.LogShownAfter(s.Identity, planned.Tables[0]); err != nil || after > r.After {
+			return nil, nil, cmp.Or(err, changes.ErrLogGone)
 		}
 		masks, err = e.exec.Masks(s.Identity, planned)
 		return planned.Tables[0], masks, err

@@ -32,7 +32,7 @@ func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) 
 	if err := checkSameLog(service.Cluster.View().Catalog, read); err != nil {
 		return cdcError(read, err)
 	}
-	beginning := changes.Beginning(log).Time
+	beginning := max(changes.Beginning(log).Time, read.After)
 	if len(read.Windows) == 0 || read.Until <= beginning {
 		return nil
 	}
@@ -46,7 +46,7 @@ func ReadCDC(ctx context.Context, service *changes.Service, read *exec.CDCRead) 
 			if err != nil {
 				return cdcError(read, err)
 			}
-			from = oldest.Time
+			from = max(oldest.Time, read.After)
 		}
 		if more, err := readWindow(ctx, service, read, w.Stream, from); err != nil || !more {
 			return cdcError(read, err)

@@ -43,6 +43,8 @@ type Request struct {
 	BigintsAsStrings bool
 	// Release is the version of nodedb, which events with an Encoding name. The engine sets it.
 	Release string
+	// After is the result of exec.Executor.LogShownAfter. The engine sets it.
+	After int64
 }
 
 // The kinds of Line.
@@ -165,6 +167,9 @@ func Open(ctx context.Context, x *exec.Executor, service *changes.Service, t *sc
 	now := service.Now(ctx, t.Log)
 	f.opened = now
 	err := f.parseFrom(ctx, r.From, now)
+	if err == nil {
+		err = f.beginAfter(r.After, r.From)
+	}
 	if err == nil && r.To != "" {
 		// The position may come from a node whose clock is ahead.
 		if f.until, err = parseTime(r.To, max(now, f.from.Time)); err == nil && f.until < f.from.Time {
@@ -222,6 +227,20 @@ func (f *Feed) parseFrom(ctx context.Context, text string, now int64) (err error
 		err = invalid("from: %s is in the future", time.UnixMicro(f.from.Time).UTC().Format(time.RFC3339))
 	}
 	return err
+}
+
+// beginAfter keeps the feed from the changes up to a time.
+func (f *Feed) beginAfter(after int64, from string) error {
+	first := changes.Cursor{Position: changes.EndOf(after), Part: changes.WholeChange}
+	switch {
+	case after == 0, f.from.Time > after, f.from == first:
+	case slices.Contains([]string{"", "now", "earliest", "snapshot"}, from):
+		f.from = first
+	default:
+		began := time.UnixMicro(after).UTC().Format(time.RFC3339Nano)
+		return &GoneError{fmt.Errorf("the change log of %s served only point-in-time recovery until %s", f.table.FullName(), began)}
+	}
+	return nil
 }
 
 func notBegun(t *schema.Table, what string) error {

@@ -24,6 +24,8 @@ type CDCRead struct {
 	Since int64
 	// Until is the time of the last changes, in microseconds. math.MaxInt64: now.
 	Until int64
+	// After is the result of Executor.LogShownAfter.
+	After int64
 	// Emit gets each row, in the order of Table's columns, with its write timestamp. It returns false to stop.
 	Emit func(values [][]byte, timestamp int64) (more bool, err error)
 	Warn func(text string)
@@ -38,6 +40,20 @@ type CDCWindow struct {
 // CDCReader computes the rows of a CDC table. It fails rather than leave out a change.
 type CDCReader func(ctx context.Context, read *CDCRead) error
 
+// LogShownAfter returns the time up to which a role may not read a table's changes, or 0. Point-in-time recovery logs
+// deleted rows, which the table doesn't show to its readers. So only superusers read what was logged for recovery alone.
+func (x *Executor) LogShownAfter(role string, t *schema.Table) (int64, error) {
+	me := x.Catalog().Roles.Access(role)
+	switch {
+	case t.Log == nil, role == "", !x.authorizes, me != nil && me.Superuser:
+		return 0, nil
+	case t.LogsOnlyForRecovery():
+		return 0, refused("Only superusers may read the change log of %s, which serves point-in-time recovery. "+
+			"To read its later changes, run ALTER TABLE %s WITH cdc = true", t.FullName(), t.QuotedName())
+	}
+	return t.Log.Shown, nil
+}
+
 // cdcRows walks a CDC table. Its rows come in order, so they are not gathered as those of a system table are.
 func (r *request) cdcRows(w *walk) error {
 	t := w.sel.Table
@@ -51,6 +67,10 @@ func (r *request) cdcRows(w *walk) error {
 		return wire.Errorf(wire.CodeInvalid, cannotSortPages)
 	}
 	read := &CDCRead{CDCSource: *w.sel.CDC, Table: t, Warn: func(text string) { r.warnings = append(r.warnings, text) }}
+	var err error
+	if read.After, err = r.x.LogShownAfter(r.params.Identity, read.Base); err != nil {
+		return err
+	}
 	if len(read.Masks) > 0 {
 		me, err := r.asker()
 		if err != nil {

@@ -81,6 +81,7 @@ func (d *Draft) decided(step schema.DraftStep) (*schema.Change, error) {
 		if pending.More.Log != nil || pending.Op == schema.ChangeDraft { // a change log gets the time of COMMIT
 			timed := *pending
 			timed.More.Log, changes[i] = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}, &timed
+			timed.More.Log.Shows = pending.More.Log != nil && pending.More.Log.Shows
 		}
 	}
 	ch.More.Draft.Changes = encode(changes)

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -194,7 +195,8 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch.WithCompanions(), before: d.Catalog()}
 	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable || ch.RenamesTable() {
-		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}
+		shows := s.before.ShowsLog(ch) && feature.ShownLogs.In(d.keeper.cluster.ProtocolVersion())
+		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp(), Shows: shows}
 	}
 	if s.after, target, err = s.before.Apply(&s.ch, s.before.Epoch+1); err != nil || s.after == s.before {
 		return target, "", err
