@@ -86,7 +86,7 @@ var who = map[string]string{
 	"replica": "superusers", "remove": "superusers", "decommission": "superusers", "applyPlan": "superusers", "cancelPlan": "superusers", "recover": "superusers", "repair": "superusers", "scrub": "superusers", "hot": "superusers",
 	"planReplication": "superusers", "applyReplication": "superusers",
 	"tablespaces": "superusers", "planFailover": "logins", "failover": "superusers", "failback": "superusers",
-	"holdUpgrade": "superusers", "finishUpgrade": "superusers", "rowCounts": "logins",
+	"holdUpgrade": "superusers", "finishUpgrade": "superusers", "rowCounts": "logins", "logout": "logins",
 }
 
 // TestWhoMayUseHTTP asks every route that the API's own description has, as nobody and as a role without any permission.

@@ -45,6 +45,7 @@ func openSpool(fs disk.FS, data string, room func() error) (formats.Spool, error
 
 // newWeb makes the HTTP door.
 func (n *instance) newWeb(engine *query.Engine, authenticate security.Authenticator, spool formats.Spool) *httpapi.Server {
+	tokens := security.Tokens{Guard: n.security, Version: n.cluster.ProtocolVersion}
 	keys := httpapi.AccessKeys{Checker: n.security.Passwords, Engine: engine, Stamp: n.cluster.Timestamp, Audit: n.security.Issued}
 	return httpapi.New(httpapi.Options{
 		Authenticate: authenticate,
@@ -79,7 +80,8 @@ func (n *instance) newWeb(engine *query.Engine, authenticate security.Authentica
 		},
 		Copies: n.cluster.nodesOf, Stamp: n.cluster.Timestamp,
 		Names: n.webNames(), Origins: n.Config.Origins(), Console: console.Serve, Requests: n.metrics.Requests(),
-		Extra: slices.Concat(n.admin.Routes(), []httpapi.Extra{httpapi.TokenRoute(n.security.Passwords.Token, n.security.Issued)},
+		Extra: slices.Concat(n.admin.Routes(),
+			[]httpapi.Extra{httpapi.TokenRoute(tokens.Issue, n.security.Issued), httpapi.LogoutRoute(tokens.End)},
 			keys.Routes(), []httpapi.Extra{admin.WithStoredNames(n.cluster.Catalog, s3.CheckRoute(n.doors.objects))}),
 		Connections: n.doors.connections,
 	})

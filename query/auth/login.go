@@ -2,7 +2,6 @@ package auth
 
 import (
 	"slices"
-	"time"
 
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -16,8 +15,8 @@ type Login struct {
 	roles    func() *schema.Roles // nil: the login never ends
 	identity schema.RoleIdentity
 	// A login by token also ends with the token.
-	expires time.Time // zero for other logins
-	hash    string    // the password hash that the token or the access key was derived from
+	token int64  // its number; 0 for other logins
+	hash  string // the password hash that the token or the access key was derived from
 	// So does a login by an access key, which has a number.
 	byKey bool
 	key   int64
@@ -53,12 +52,8 @@ func (l *Login) Check() error {
 		return wire.Errorf(wire.CodeUnauthorized, "%s is not permitted to log in any more", l.Role)
 	case l.byKey && (role.Hash != l.hash || !slices.Contains(role.AccessKeys(), l.key)):
 		return wire.Errorf(wire.CodeUnauthorized, "The access key was revoked")
-	case l.expires.IsZero():
-		return nil
-	case role.Hash != l.hash:
-		return errToken
-	case !time.Now().Before(l.expires):
-		return errExpired
+	case l.token != 0:
+		return l.checkToken(role)
 	}
 	return nil
 }

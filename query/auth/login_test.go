@@ -55,7 +55,7 @@ func TestLoginEndsWithItsToken(t *testing.T) {
 		c := newCluster(t)
 		checker := New(c.roles)
 		bearer := func() *Login {
-			token, _ := checker.Token("ann", time.Now().Add(time.Hour))
+			token, _ := checker.Token("ann", time.Now().Add(time.Hour), true)
 			login, err := checker.Bearer(token)
 			if err != nil {
 				t.Fatal(err)

@@ -17,8 +17,12 @@ func TestTokens(t *testing.T) {
 		}
 	}
 	here.Secrets = func() [][]byte { return [][]byte{[]byte("shared")} }
-	token, _ := here.Token("ann", time.Now().Add(time.Hour))
-	expired, _ := here.Token("ann", time.Now())
+	token, _ := here.Token("ann", time.Now().Add(time.Hour), true)
+	expired, _ := here.Token("ann", time.Now(), true)
+	old, _ := here.Token("ann", time.Now().Add(time.Hour), false)
+	counts(here, old, true, "as release 0.9.0 makes it")
+	old, _ = here.Token("ann", time.Now(), false)
+	counts(here, old, false, "expired, as release 0.9.0 makes it")
 	counts(here, token, true, "where it was made")
 	counts(here, expired, false, "expired")
 	counts(there, token, false, "without the secret")
@@ -31,6 +35,6 @@ func TestTokens(t *testing.T) {
 	c.set(t, schema.AlterRole, "ann", "another", true)
 	counts(here, token, false, "after a new password")
 	c.set(t, schema.AlterRole, "ann", "another", false)
-	token, _ = here.Token("ann", time.Now().Add(time.Hour))
+	token, _ = here.Token("ann", time.Now().Add(time.Hour), true)
 	counts(here, token, false, "of who may not log in")
 }

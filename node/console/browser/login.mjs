@@ -65,7 +65,11 @@ export default async function (context) {
   // A logout reaches every tab, and leaves neither the token nor the editor's history.
   const other = await page.context().newPage();
   await other.goto(url);
+  const token = await other.evaluate("JSON.parse(localStorage['login /']).token");
+  const ended = other.waitForResponse(response => response.url().endsWith('/v1/logout'));
   await other.getByRole('button', {name: 'Log out'}).click();
+  await ended;
+  assert.equal((await fetch(new URL('/v1/schema', url), {headers: {Authorization: `Bearer ${token}`}})).status, 401);
   for (const tab of [other, page]) {
     await tab.getByRole('heading', {name: 'Log in'}).waitFor();
     assert.doesNotMatch(await tab.evaluate('JSON.stringify([localStorage, sessionStorage])'), /token|private/);

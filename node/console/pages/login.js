@@ -1,6 +1,6 @@
 // The login page, and the role's name and the logout in the header. The password is traded for a token, and is not stored.
 // The login page appears only in a page that has loaded no data, and the console then starts in that same page.
-import {accepted, keepPassword, loginKey, send, storedLogin, storeLogin} from './http.js';
+import {accepted, keepPassword, loginKey, send, storedLogin, storeLogin, urlOf} from './http.js';
 import {html, note, problem} from './kit.js';
 
 const loginHours = 12;
@@ -17,8 +17,14 @@ function restart() {
   location.reload();
 }
 
-function logOut() {
+// logOut ends the token on all nodes. The browser forgets it even if that fails, and the login page then says so.
+async function logOut() {
+  const headers = {Authorization: `Bearer ${storedLogin()?.token}`, 'Nodedb-Console': '1'};
+  const request = fetch(urlOf('v1/logout'), {method: 'POST', headers, keepalive: true, signal: AbortSignal.timeout(15000)});
   changeLogin({role: ''});
+  document.body.className = 'logged-out';
+  const response = await request.catch(() => undefined);
+  if (!response?.ok && response?.status !== 401) history.replaceState({tokenStays: true}, '');
   restart();
 }
 
@@ -56,6 +62,11 @@ function showLoginPage(onLogin) {
   const password = html('input', {name: 'password', type: 'password', autocomplete: 'current-password', required: ''});
   const button = html('button', {class: 'first'}, 'Log in');
   const message = html('div', {}, last?.token ? note('Your login has ended. Log in again to continue.') : []);
+  if (history.state?.tokenStays) {
+    history.replaceState(null, '');
+    message.append(note('This browser has logged out, but the cluster could not end its token. ' +
+      "If someone may have copied the token, change the role's password."));
+  }
   const form = html('form', {class: 'login'}, html('h1', {}, 'Log in'), note(`to the cluster at ${location.host}`),
     html('label', {}, 'Role', role), html('label', {}, 'Password', password), message, button);
   form.onsubmit = async event => {

@@ -147,7 +147,7 @@ The Access column applies when authentication and authorization are enabled. Wit
 `)
 
 var routeTopics = []topic{
-	{"Queries and data", "/v1/query /v1/batch /v1/load /v1/schema /v1/token /v1/access-key /openapi"},
+	{"Queries and data", "/v1/query /v1/batch /v1/load /v1/schema /v1/token /v1/logout /v1/access-key /openapi"},
 	{"Prometheus and InfluxDB", "/api/ /write /query /ping /health"},
 	{"Ring and membership", "/v1/ring /v1/recovery /v1/failover /v1/failback /v1/endpoints"},
 	{"Snapshots and restore", "/v1/snapshots /v1/restore"},

@@ -69,6 +69,7 @@ var excused = map[string]string{
 	"GET /v1/hot":                        "it reads no data; TestHotReportsRelief has it",
 	"POST /v1/queries/{id}/cancel":       "it needs a second client while a query runs",
 	"POST /v1/token":                     "only the PostgreSQL port is used with logins; node/harness/e2e tests tokens",
+	"POST /v1/logout":                    "see POST /v1/token; package node tests logouts",
 	"POST /v1/access-key":                "only the PostgreSQL port is used with logins; package node tests access keys",
 	"GET /v1/access-keys":                "see POST /v1/access-key",
 	"DELETE /v1/access-keys/{id}":        "see POST /v1/access-key",

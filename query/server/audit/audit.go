@@ -80,6 +80,9 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
+// otherUsers are the permissions that the file loses. Those of its group stay, for a log shipper.
+const otherUsers = 0o007
+
 func (l *Log) open() error {
 	f, err := os.OpenFile(l.o.File, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -88,6 +91,9 @@ func (l *Log) open() error {
 	info, err := f.Stat()
 	if err != nil {
 		return errors.Join(err, f.Close())
+	}
+	if mode := info.Mode(); mode.IsRegular() && mode&otherUsers != 0 {
+		_ = f.Chmod(mode &^ otherUsers) // The file may belong to another user, who has then chosen its mode.
 	}
 	l.mu.file, l.mu.info, l.mu.out = f, info, tty.NewWriter(f)
 	return nil
@@ -153,6 +159,11 @@ func (l *Log) Issued(client, role, credential string, expires time.Time, refused
 		e.Expires = expires
 	}
 	l.add(e, refused)
+}
+
+// LoggedOut takes a request to end a token.
+func (l *Log) LoggedOut(client, role string, refused error) {
+	l.add(&Event{Client: client, Role: role, Category: "AUTH", Kind: "LOGOUT"}, refused)
 }
 
 // of adds what a plan is about.

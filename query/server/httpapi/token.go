@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 )
 
@@ -15,7 +17,7 @@ const maxTokenLife = 30 * 24 * time.Hour
 // Token stands for a name and a password.
 type Token struct {
 	Token   string    `json:"token" doc:"send it as Authorization: Bearer TOKEN"`
-	Expires time.Time `json:"expires" doc:"sooner if the role's password changes"`
+	Expires time.Time `json:"expires" doc:"sooner if the role's password changes, or by POST /v1/logout"`
 }
 
 // bearer gives a request's token.
@@ -52,5 +54,28 @@ func TokenRoute(issue func(role string, end time.Time) (string, error), audit Is
 		}
 		w.Header().Set("Cache-Control", "no-store")
 		Reply(w, Token{token, end})
+	}}
+}
+
+// Logout is the response to a request that has ended its token.
+type Logout struct {
+	Ended bool `json:"ended"`
+}
+
+// LogoutRoute ends the token that a request is sent with.
+func LogoutRoute(end func(ctx context.Context, client, role, token string) error) Extra {
+	route := Route{Method: http.MethodPost, Path: "/v1/logout", ID: "logout", Summary: "End the token of this request",
+		Description: "All nodes then refuse the token. The role's other tokens stay valid.", Answer: Logout{}}
+	return Extra{Route: route, Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) {
+		token, byToken := bearer(r)
+		if !byToken || loginOf(r) == nil {
+			refuse(w, invalidf("there is no token to end: on a node that requires logins, send it as Authorization: Bearer TOKEN"))
+			return
+		}
+		if err := end(r.Context(), r.RemoteAddr, identityOf(r), token); err != nil {
+			Refuse(w, exec.ClientError(err))
+			return
+		}
+		Reply(w, Logout{true})
 	}}
 }
