@@ -30,7 +30,11 @@ func (a *API) repairStatus(w http.ResponseWriter, r *http.Request) {
 	catalog := a.Cluster.Catalog()
 	for _, rec := range records {
 		if t, ok := catalog.TableByStorage(rec.Table); ok {
-			status.Ranges = append(status.Ranges, repairRange(t, &rec))
+			shown := repairRange(t, &rec)
+			if t.Ordered != nil && !mayReadKeys(catalog, httpapi.RoleOf(r), t) { // its tokens are the first bytes of keys
+				shown.Start, shown.End = "", ""
+			}
+			status.Ranges = append(status.Ranges, shown)
 			status.FullNames.Add(catalog, t.Keyspace+"."+t.Name)
 		}
 	}

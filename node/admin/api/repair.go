@@ -31,7 +31,7 @@ type RepairStatus struct {
 type RepairRange struct {
 	Keyspace      string     `json:"keyspace"`
 	Table         string     `json:"table"`
-	Start         string     `json:"range_start"` // the tokens (start, end]
+	Start         string     `json:"range_start"` // the tokens (start, end]; empty if they would reveal keys
 	End           string     `json:"range_end"`
 	Agreed        *time.Time `json:"agreed_at"` // all that any replica held then was on all; null: never
 	Compared      *time.Time `json:"compared_at"`
