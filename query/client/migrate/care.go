@@ -82,9 +82,8 @@ func (m *migration) findCare(ctx context.Context) error {
 	var all []tableTraits
 	paxos := m.tablesWithPaxos(ctx)
 	for _, k := range m.keyspaces {
-		masks, err := m.from.Rows(ctx, "SELECT table_name FROM system_schema.column_masks WHERE keyspace_name = ?",
-			[]byte(k.name))
-		if err != nil && session.Passing(err) {
+		masks, err := readMasks(ctx, m.from, k.name)
+		if err != nil {
 			return fmt.Errorf("%w: %w", ErrSource, err)
 		}
 		for _, t := range k.tables {
@@ -98,7 +97,7 @@ func (m *migration) findCare(ctx context.Context) error {
 			}
 			all = append(all, tableTraits{
 				Table: t, lwt: paxos[string(t.ID)], hiddenTimes: reader.HidesAny(), hiddenMarkers: markers == nil,
-				masked: slices.ContainsFunc(masks, func(r [][]byte) bool { return string(r[0]) == t.Name }),
+				masked: slices.ContainsFunc(masks, func(one mask) bool { return one.table == t.Name }),
 			})
 		}
 	}

@@ -168,6 +168,9 @@ func (m *migration) makeSchema(ctx context.Context) error {
 				return fmt.Errorf("%w: %w", ErrSchema, err)
 			}
 		}
+		if err := m.makeMasks(ctx, k); err != nil {
+			return err
+		}
 		if err := m.makeIndexes(ctx, k); err != nil {
 			return err
 		}
@@ -473,7 +476,6 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 // noteAbsent says what is not brought.
 func (m *migration) noteAbsent(ctx context.Context, keyspace string) {
 	for _, kind := range []struct{ table, column, what string }{
-		{"column_masks", "column_name", "the mask of the column %s: set it with ALTER TABLE"},
 		{"functions", "function_name", "the function %s: create it with LANGUAGE javascript"},
 		{"aggregates", "aggregate_name", "the aggregate %s: create it after its functions"},
 		{"triggers", "trigger_name", "the trigger %s: nodedb does not support triggers"},
