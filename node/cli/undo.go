@@ -32,7 +32,7 @@ position of an event in the change stream. It stands for a whole statement, batc
 
 The command shows the rows, and asks for confirmation. Cells that were written since are skipped,
 and the exit status is then 2. An interrupted undo can be repeated. If foreign keys cascaded the
-changes to other tables, it prints the commands that undo those.
+changes to other tables, it prints the commands that undo those, and the exit status is 2 too.
 
 Examples:
   nodedb undo shop.orders
@@ -98,7 +98,7 @@ func undoAction(c *cli.Context) error {
 }
 
 func undoStatus(s *undo.UndoSummary) error {
-	if s.Skipped > 0 {
+	if s.Skipped > 0 || len(s.LeftOut) > 0 {
 		return cli.Exit("", exitRejects)
 	}
 	return nil
