@@ -68,7 +68,7 @@ func (r *restoring) warnOfPurges(ctx context.Context) error {
 	warning := fmt.Sprintf("Warning: the merge can bring back deleted rows of %s, because the backup is older than the last "+
 		"purge of tombstones. To choose the rows yourself, restore with --as instead.", strings.Join(names, ", "))
 	if r.confirm != nil && !r.confirm(warning) {
-		return errors.New("nothing was written; pass --yes to merge without confirmation")
+		return errors.New("nothing was written; to merge all the same, pass --yes")
 	}
 	r.notes = append(r.notes, warning)
 	return nil

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -35,8 +34,7 @@ func TestMergeAsksBeforeItBringsBackDeletedRows(t *testing.T) {
 	c.checkNoted(c.mustCommand("restore", "--merge", place), "bring back deleted rows", false)
 	c.exec("ALTER TABLE ks.t WITH gc_grace_seconds = 0")
 	c.await("a purge", func() bool { return c.node.MetadataState().Horizons.Of(c.table("ks.t").Storage).LastPurged() > 0 })
-	o := RestoreOptions{Merge: true, Confirm: func(string) bool { return false }}
-	_, _, err := Destination{destination.Folder(place)}.Restore(t.Context(), c.remote(), o)
+	_, err := c.command("restore", "--merge", place)
 	wantError(t, err, "nothing was written")
 	c.wantRows("ks.t", 0)
 	c.checkNoted(c.mustCommand("restore", "--merge", "--yes", place), "bring back deleted rows of ks.t", true)

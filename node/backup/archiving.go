@@ -30,11 +30,12 @@ const clockPoll = 100 * time.Millisecond
 
 // archiving adds a run to the archive.
 type archiving struct {
-	node   remote.Node
-	store  destination.Store
-	tables []string // nil: all
-	plain  bool     // also where nodes encrypt
-	meter  *meter
+	node    remote.Node
+	store   destination.Store
+	tables  []string // nil: all
+	plain   bool     // also where nodes encrypt
+	partial bool     // the command names tables
+	meter   *meter
 
 	earlier []string  // the runs that were there before the heads were fetched, so none of them is ahead of those
 	begun   *liveLogs // of a backup: the logs before its snapshots
@@ -61,7 +62,8 @@ func (s LogSummary) String() string {
 // ArchiveLogs copies what the change logs have gained since they were last archived. If some of that has expired or is
 // damaged, it archives the rest and returns an error.
 func (d Destination) ArchiveLogs(ctx context.Context, n remote.Node, o TakeOptions) (LogSummary, error) {
-	a := &archiving{node: n, store: d.store, tables: o.Tables, plain: o.Plain, meter: &meter{rate: o.Throttle}}
+	a := &archiving{node: n, store: d.store, tables: o.Tables, partial: len(o.Tables) > 0, plain: o.Plain}
+	a.meter = &meter{rate: o.Throttle}
 	deleted, unarchived := a.addDeleted(ctx)
 	live, err := a.fetch(ctx)
 	if isFinal(err) && len(deleted) > 0 { // a table that is named may have been dropped
@@ -235,9 +237,13 @@ func (a *archiving) add(ctx context.Context, live *liveLogs) error {
 	if err != nil {
 		return err
 	}
+	catalog, err := a.catalogToStore(live.Catalog)
+	if err != nil {
+		return err
+	}
 	a.meter.begin("archiving change logs", 0)
 	a.failures = append(a.failures, live.stuck...)
-	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: live.Catalog, Sequences: live.Sequences}
+	a.run = run{Version: archiveVersion, Time: live.Time, ClusterID: live.ClusterID, Catalog: catalog, Sequences: live.Sequences}
 	for _, p := range live.Sequences {
 		if p.Error != "" {
 			a.notes = append(a.notes, "Warning: "+p.Error+".")
@@ -337,7 +343,7 @@ const noTimesNote = "The tables cannot be restored to a time from this backup: %
 
 // beginLogs waits until the snapshots will have all logged changes up to now. It returns nil if there is no log.
 func (t *taking) beginLogs(ctx context.Context) *archiving {
-	a := &archiving{node: t.node, store: t.store, tables: t.tables, plain: t.plain, meter: t.meter}
+	a := &archiving{node: t.node, store: t.store, tables: t.tables, partial: len(t.tables) > 0, plain: t.plain, meter: t.meter}
 	if _, err := a.addDeleted(ctx); err != nil {
 		a.notes = append(a.notes, fmt.Sprintf("Warning: %v.", err))
 	}

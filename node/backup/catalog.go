@@ -20,3 +20,29 @@ func decodeState(stored []byte) (*metalog.State, error) {
 	}
 	return st, err
 }
+
+// hidePasswords removes the password hashes from a partial backup, and reports whether the backup is one.
+func (m *manifest) hidePasswords() (partial bool, _ error) {
+	indexed := *m
+	if indexed.index(); indexed.inScope(everything) {
+		return false, nil
+	}
+	st, err := metalog.DecodeState(m.State)
+	if err == nil {
+		st.Catalog = st.Catalog.WithoutPasswords()
+		m.State = st.Append(nil)
+	}
+	return true, err
+}
+
+// catalogToStore returns a catalog as an archive run has it. A run for some tables has no password hashes.
+func (a *archiving) catalogToStore(stored []byte) ([]byte, error) {
+	if !a.partial {
+		return stored, nil
+	}
+	c, err := schema.DecodeCatalog(stored)
+	if err != nil {
+		return nil, err
+	}
+	return c.WithoutPasswords().Append(nil), nil
+}

@@ -72,7 +72,7 @@ func TestUncommittedSchemaChangesAreLeftOut(t *testing.T) {
 	must(t, d.Mount(ctx, MountOptions{ReadOptions: ReadOptions{Scratch: t.TempDir()}, Listen: "127.0.0.1"}, func(m Mounted) error {
 		defer unmount()
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-		catalog, err := liveCatalog(ctx, remote.New(m.HTTP, 0, credentials.Me{}, client))
+		catalog, err := liveCatalog(ctx, remote.New(m.HTTP, 0, credentials.Me{User: m.User, Password: m.Password}, client))
 		if err == nil && (!slices.Equal(userKeyspaces(catalog), []string{"app"}) || m.Missing != nil) {
 			t.Errorf("the mount has the keyspaces %q, and lacks %q", userKeyspaces(catalog), m.Missing)
 		}

@@ -41,6 +41,7 @@ type partCopy struct {
 	recopied []string          // files of earlier backups that were damaged in the destination
 	archived int               // the number of files of earlier backups that S3 has archived
 	unusable error             // why none of the part's rows can be used
+	trimmed  bool              // the part has nothing of other tables (partial.go)
 }
 
 // copyAll stores the sound rows of all parts, and removes from the manifest what cannot be restored.
@@ -86,8 +87,17 @@ func (m *manifest) discardUnused(ctx context.Context, s destination.Store, faile
 
 func (c *partCopy) copyFiles(ctx context.Context) error {
 	p, unreadable := c.part, 0
+	if c.partial {
+		err := c.trim(ctx, func(o *object, to io.Writer) error { return c.readFromNode(ctx, o, to) })
+		if err != nil && !errors.Is(err, errNotTrimmed) {
+			return fmt.Errorf("the files of %s: %w", p.Address, err)
+		}
+	}
 	for i := range p.Files {
 		o := &p.Files[i]
+		if o.Backup == c.backup.ID && o.SHA256 != "" { // trim has stored it
+			continue
+		}
 		err := c.copyFile(ctx, o)
 		if errors.Is(err, errUnreadable) && ctx.Err() == nil {
 			if c.snapshotIsGone(ctx) {
@@ -220,6 +230,9 @@ func (c *partCopy) fallBack(ctx context.Context) {
 	}
 	if c.unusable == nil && len(c.damage) > 0 {
 		c.unusable = c.salvage(ctx)
+	}
+	if c.unusable == nil && c.partial && !c.trimmed {
+		c.unusable = c.trim(ctx, func(o *object, to io.Writer) error { return c.part.fetch(ctx, c.store, o, to) })
 	}
 	if c.unusable != nil {
 		c.leaveOut(address, c.unusable)

@@ -51,11 +51,15 @@ func startReplicas(t *testing.T) *nodetest.Cluster {
 			&query.Params{Level: consistency.All, Timestamp: query.NoTimestamp})
 		must(t, err)
 	}
+	compactAll(t, all)
+	return all
+}
+
+func compactAll(t *testing.T, all *nodetest.Cluster) {
 	for _, n := range all.Nodes {
 		at := remote.New(n.Endpoints().HTTP, 0, credentials.Me{}, http.DefaultClient)
 		must(t, at.Call(t.Context(), http.MethodPost, "/v1/compact", nil, nil))
 	}
-	return all
 }
 
 func (r *replicas) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -202,6 +206,22 @@ var damageCases = map[string]func(r *replicas, d Destination){
 			r.Errorf("two backups have the folders %v", folders)
 		}
 		r.wantRestored(d, 0, 0)
+	},
+	"a partial backup": func(r *replicas, d Destination) {
+		other := rand.Text()
+		r.exec("CREATE TABLE k.other (id text PRIMARY KEY)", "INSERT INTO k.other (id) VALUES ('"+other+"')",
+			"INSERT INTO k.small (id) VALUES (1)")
+		defer r.exec("DROP TABLE k.other")
+		compactAll(r.T, r.all) // The damaged file is then shared.
+		s, err := r.take(d, TakeOptions{Tables: []string{"k.t", "k.small"}}, inRows(flipAt(20)), inRows(flipAt(70)))
+		must(r.T, err)
+		r.wantReport(s, 2, 0, "lacks 1 token range")
+		r.wantRestored(d, 0, 0)
+		s, err = r.take(d, TakeOptions{Tables: []string{"k.t"}}, inRows(flipAt(20)), inRows(flipAt(70)))
+		must(r.T, err)
+		r.wantReport(s, 2, 0, "lacks 1 token range")
+		r.wantRestored(d, 0, 0)
+		wantAbsent(r.T, string(d.store.(destination.Folder)), other)
 	},
 	"truncated on a node": func(r *replicas, d Destination) {
 		r.wantReport(r.mustTake(d, inRows(func(b []byte) []byte { return b[:1000] })), 1, 0, "lacks 1 token range")

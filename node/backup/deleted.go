@@ -74,7 +74,7 @@ func (a *archiving) addKept(ctx context.Context, own keptLogs) error {
 	}
 	last := runID(own.taken + schema.ClockMargin.Microseconds()) // no later run has these logs
 	earlier := slices.DeleteFunc(runIDs(names), func(id string) bool { return id > last })
-	end := &archiving{node: a.node, store: a.store, meter: a.meter, earlier: earlier}
+	end := &archiving{node: a.node, store: a.store, partial: a.partial, meter: a.meter, earlier: earlier}
 	previous, err := end.previous(ctx, own.liveLogs)
 	if err != nil {
 		return err

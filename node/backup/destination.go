@@ -143,6 +143,11 @@ func (r *reading) open(ctx context.Context, s destination.Store, o ReadOptions) 
 	return asked, nil
 }
 
+// readsAll reports whether a whole cluster is read.
+func (r *reading) readsAll(o ReadOptions) bool {
+	return len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) })
+}
+
 // Schemas returns the schemas of all databases in the destination's backups.
 func (d Destination) Schemas(ctx context.Context) (places []schema.Place, err error) {
 	all, err := loadAll(ctx, d.store)
@@ -177,7 +182,7 @@ func (d Destination) Verify(ctx context.Context, o ReadOptions) (Summary, error)
 	s := r.summary()
 	s.Rows, s.Notes = r.rows, slices.Concat(r.olderNotes(), r.lackNotes(), planned.notes)
 	s.Missing = planned.lacking()
-	if len(o.Tables) == 0 && slices.ContainsFunc(r.backups(), func(m *manifest) bool { return m.inScope(everything) }) {
+	if r.readsAll(o) {
 		s.Missing, _ = planned.compare(planned.withCutoffs(planned.outcome)) // a part of a cluster may rely on the rest
 	}
 	s.Damaged, s.Missing = r.damaged, append(s.Missing, r.atRisk...)
@@ -222,6 +227,7 @@ func (d Destination) Restore(ctx context.Context, n remote.Node, o RestoreOption
 	if o.forMount {
 		r.cluster = r.state.Name
 	}
+	r.allRoles = o.forMount || r.readsAll(o.ReadOptions)
 	asked.as, asked.reach, asked.merge, asked.unlogged = o.As, o.Reach, o.Merge, o.forMount
 	if err := r.run(ctx, asked); err != nil {
 		return Summary{}, nil, err

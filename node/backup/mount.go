@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -12,12 +13,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/node"
 	"github.com/nodedb/nodedb/node/admin/remote"
 	"github.com/nodedb/nodedb/node/config"
@@ -30,6 +33,8 @@ import (
 const (
 	// mountPrefix begins the name of a mount's temporary folder.
 	mountPrefix = "nodedb-mount-"
+	// mountRole is the superuser of a mount without the backup's roles.
+	mountRole = "mount"
 	// buildPoll is the pause between two looks at indexes and views that are being built.
 	buildPoll = 50 * time.Millisecond
 )
@@ -51,15 +56,20 @@ type Mounted struct {
 	CQL      string `json:"cql"`
 	HTTP     string `json:"http"`
 	Postgres string `json:"postgres"`
+	// User and Password are those of the only login, unless the mount has the backup's roles.
+	User     string `json:"user,omitempty"`
+	Password string `json:"password,omitempty"`
 }
 
-// mount is a private node in a temporary folder. It runs twice: on free ports of the loopback address while the backup
-// is restored into it, and then read-only on the ports that were asked for. So no client sees a part of the backup.
+// mount is a private node in a temporary folder. It runs twice: for this process alone while the backup is restored into
+// it, and then read-only on the ports that were asked for. So no client sees a part of the backup, or any without a login.
 type mount struct {
 	MountOptions
 	dir     string
 	clients map[int]net.Listener // by port
 	failed  chan error
+
+	user, password string // see Mounted
 }
 
 // Mount serves a backup read-only until ctx ends. It calls ready once clients get answers.
@@ -92,7 +102,8 @@ func (d Destination) Mount(ctx context.Context, o MountOptions, ready func(Mount
 		return err
 	}
 	defer func() { err = errors.Join(err, n.Close(context.WithoutCancel(ctx))) }()
-	if err := ready(Mounted{s, m.address(m.CQLPort), m.address(m.HTTPPort), m.address(m.PostgresPort)}); err != nil {
+	mounted := Mounted{s, m.address(m.CQLPort), m.address(m.HTTPPort), m.address(m.PostgresPort), m.user, m.password}
+	if err := ready(mounted); err != nil {
 		return err
 	}
 	select {
@@ -142,16 +153,36 @@ func (m *mount) start(ctx context.Context, o node.Options, settings map[string]s
 	o.Logger = slog.New(slog.NewTextHandler(tty.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	o.Release, o.Progress, o.Fatal = m.Release, func(string) {}, func(err error) { m.failed <- err }
 	o.Mounted = true
+	o.Host.Transport = func(addr string, t rpc.Options) (node.Transport, error) {
+		t.Guard = func(l net.Listener) net.Listener { return newInnerListener(l) }
+		return rpc.Listen(addr, t)
+	}
 	return node.Start(ctx, o)
 }
 
 // load restores the backup into the folder.
 func (m *mount) load(ctx context.Context, d Destination) (s Summary, err error) {
-	n, err := m.start(ctx, node.Options{}, map[string]string{"native_transport_port": "0", "http_port": "0"})
+	var inner node.Options
+	var ports sync.Map // *innerListener by address
+	inner.Host.Listen = func(addr string) (net.Listener, error) {
+		port, err := net.Listen("tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		l := newInnerListener(port)
+		ports.Store(l.Addr().String(), l)
+		return l, nil
+	}
+	n, err := m.start(ctx, inner, map[string]string{"native_transport_port": "0", "http_port": "0"})
 	if err != nil {
 		return s, err
 	}
-	client := &http.Client{Transport: &http.Transport{}}
+	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		if l, ok := ports.Load(addr); ok {
+			return l.(*innerListener).dial(ctx)
+		}
+		return nil, fmt.Errorf("%s is no port of the mount", addr)
+	}}}
 	defer func() {
 		client.CloseIdleConnections()
 		err = errors.Join(err, n.Close(context.WithoutCancel(ctx)))
@@ -161,12 +192,15 @@ func (m *mount) load(ctx context.Context, d Destination) (s Summary, err error) 
 	if s, _, err = d.Restore(ctx, remote.New(n.Endpoints().HTTP, 0, credentials.Me{}, client), o); err != nil {
 		return s, err
 	}
-	if m.Roles && len(n.MetadataState().Catalog.Roles.Names()) == 0 {
-		return s, errors.New("the backup has no roles, so nobody could log in: leave out --roles")
+	if m.Roles && !hasPasswords(n.MetadataState().Catalog) {
+		return s, errors.New("the backup has no passwords, so nobody could log in: leave out --roles")
 	}
-	if m.Roles {
-		s.Notes = append(s.Notes, "The mount's internal ports require no login, so every user of this machine can read "+
-			"all of it without masks. Mount the backup only on a machine whose users may do that.")
+	if !m.Roles {
+		m.user, m.password = mountRole, rand.Text()
+		create := fmt.Sprintf("CREATE ROLE %s WITH LOGIN = true AND SUPERUSER = true AND PASSWORD = '%s'", m.user, m.password)
+		if _, err := n.Engine().Query(ctx, &query.Session{Internal: true}, create, &query.Params{Timestamp: query.NoTimestamp}); err != nil {
+			return s, err
+		}
 	}
 	return s, awaitBuilds(ctx, n)
 }
@@ -195,9 +229,7 @@ func (m *mount) serve(ctx context.Context, s Summary) (*node.Node, error) {
 	settings := map[string]string{
 		"native_transport_port": strconv.Itoa(m.CQLPort), "http_port": strconv.Itoa(m.HTTPPort),
 		"postgres_port": strconv.Itoa(m.PostgresPort), "advertise_client": m.Listen,
-	}
-	if m.Roles {
-		settings["authenticator"], settings["authorizer"] = "PasswordAuthenticator", "CassandraAuthorizer"
+		"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer",
 	}
 	o := node.Options{ReadOnly: fmt.Sprintf("this is a read-only mount of backup %s. To change its rows, restore it with nodedb restore", s.ID)}
 	o.Host.Listen = func(addr string) (net.Listener, error) {

@@ -2,8 +2,10 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -31,9 +33,10 @@ func TestMountAnswersQueriesAndRefusesWrites(t *testing.T) {
 	o := MountOptions{ReadOptions: ReadOptions{Scratch: scratch}, Listen: "127.0.0.1"}
 	must(t, Destination{destination.Folder(place)}.Mount(ctx, o, func(m Mounted) error {
 		defer unmount()
-		useMountByCQL(t, m.CQL)
-		useMountBySQL(t, m.Postgres)
-		useMountByHTTP(t, "http://"+m.HTTP)
+		useMountByCQL(t, m)
+		useMountBySQL(t, m)
+		useMountByHTTP(t, m.HTTP, m.User+":"+m.Password+"@")
+		useMountByHTTP(t, m.HTTP, "")
 		return nil
 	}))
 	if left, err := os.ReadDir(scratch); len(left) > 0 || err != nil {
@@ -64,7 +67,7 @@ func TestMountKeepsExpiredItems(t *testing.T) {
 		if watchMount {
 			<-time.After(time.Until(expiry) + sweeps) // nothing tells that no sweep will come
 		}
-		client, err := wire.Dial(ctx, m.CQL, wire.ClientOptions{})
+		client, err := wire.Dial(ctx, m.CQL, wire.ClientOptions{User: m.User, Password: m.Password})
 		must(t, err)
 		defer func() { _ = client.Close() }()
 		result, err := client.Query(ctx, "SELECT pk FROM dynamo.things", nil)
@@ -77,8 +80,8 @@ func TestMountKeepsExpiredItems(t *testing.T) {
 
 const mountRefusal = "read-only mount of backup"
 
-func useMountByCQL(t *testing.T, addr string) {
-	client, err := wire.Dial(t.Context(), addr, wire.ClientOptions{})
+func useMountByCQL(t *testing.T, m Mounted) {
+	client, err := wire.Dial(t.Context(), m.CQL, wire.ClientOptions{User: m.User, Password: m.Password})
 	must(t, err)
 	defer func() { _ = client.Close() }()
 	for _, statement := range []string{
@@ -94,8 +97,8 @@ func useMountByCQL(t *testing.T, addr string) {
 	}
 }
 
-func useMountBySQL(t *testing.T, addr string) {
-	conn, err := pgx.Connect(t.Context(), "postgres://reader@"+addr+"/ks?sslmode=disable")
+func useMountBySQL(t *testing.T, m Mounted) {
+	conn, err := pgx.Connect(t.Context(), "postgres://"+m.User+":"+m.Password+"@"+m.Postgres+"/ks?sslmode=disable")
 	must(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
 	for _, statement := range []string{
@@ -115,7 +118,7 @@ func useMountBySQL(t *testing.T, addr string) {
 	}
 }
 
-func useMountByHTTP(t *testing.T, base string) {
+func useMountByHTTP(t *testing.T, addr, login string) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for _, c := range [][3]string{
 		{"/v1/query", `{"cql": "SELECT v FROM ks.t"}`, "tea"},
@@ -125,12 +128,37 @@ func useMountByHTTP(t *testing.T, base string) {
 		{"/v1/restore/ks/t", "", mountRefusal},
 		{"/v1/drain", "", mountRefusal},
 	} {
-		answer, err := client.Post(base+c[0], "application/json", strings.NewReader(c[1]))
+		if login == "" {
+			c[2] = "authentication is required"
+		}
+		answer, err := client.Post("http://"+login+addr+c[0], "application/json", strings.NewReader(c[1]))
 		must(t, err)
 		body, err := io.ReadAll(answer.Body)
 		must(t, answer.Body.Close())
 		if err != nil || !strings.Contains(string(body), c[2]) {
 			t.Errorf("POST %s: %s %s, want %q: %v", c[0], answer.Status, body, c[2], err)
 		}
+	}
+}
+
+func TestInnerPortAcceptsOnlyItsOwnProcess(t *testing.T) {
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	l := newInnerListener(port)
+	outer, err := net.Dial("tcp", l.Addr().String())
+	must(t, err)
+	defer func() { _ = errors.Join(outer.Close(), l.Close()) }()
+	go func() {
+		if inner, err := l.dial(t.Context()); err == nil {
+			_, _ = inner.Write([]byte("inner")) // The test reads it.
+			_ = inner.Close()
+		}
+	}()
+	_, err = outer.Write([]byte("outer"))
+	must(t, err)
+	first, err := l.Accept()
+	must(t, err)
+	if got, err := io.ReadAll(io.LimitReader(first, 5)); string(got) != "inner" {
+		t.Errorf("the first connection has %q: %v", got, err)
 	}
 }

@@ -43,6 +43,7 @@ type restoring struct {
 	reading
 	node     remote.Node
 	roles    bool
+	allRoles bool                      // with roles: they get all that they had, because the whole cluster is restored
 	cluster  string                    // that the backup is expected to be of; "": this one
 	forMount bool                      // see RestoreOptions
 	past     *pastState                // nil unless it restores to a time

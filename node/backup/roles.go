@@ -17,14 +17,83 @@ import (
 )
 
 // restoreRoles makes the roles that are missing, and grants what was granted. A role that exists keeps its password.
+// A restore of some tables grants only on those, and gives a role nothing else: no login, and no membership.
 func (r *restoring) restoreRoles(ctx context.Context) error {
-	var creates, grants []string
-	catalog, objects := r.roleCatalogs()[0], r.securables()
 	live, err := r.liveState(ctx)
 	if err != nil {
 		return err
 	}
-	keys := r.keysToRestore(ctx, catalog, live.Roles)
+	objects := r.securables()
+	grants, grantees := r.cqlGrants(objects)
+	var creates []string
+	if r.allRoles {
+		var memberships []string
+		creates, memberships = r.wholeRoles(ctx, live.Roles)
+		grants = append(memberships, grants...)
+	} else {
+		creates = r.bareRoles(grantees, objects, live.Roles)
+	}
+	if err := r.execute(ctx, creates); err != nil {
+		return err
+	}
+	if err := r.grant(ctx, append(r.privilegeStatements(objects), grants...)); err != nil {
+		return err
+	}
+	return r.noteRegained(ctx, live.Grants)
+}
+
+// wholeRoles returns the statements that create all roles, and those that give them their members and service levels.
+func (r *restoring) wholeRoles(ctx context.Context, existing []string) (creates, grants []string) {
+	catalog := r.roleCatalogs()[0]
+	logins := r.loginsToRestore(ctx, catalog, existing)
+	for _, name := range catalog.Roles.Names() {
+		role, _ := catalog.Roles.Role(name)
+		who := types.QuoteString(name)
+		create := fmt.Sprintf("CREATE ROLE IF NOT EXISTS %s WITH LOGIN = %t AND SUPERUSER = %t", who, role.Login, role.Superuser)
+		if l := logins[name]; l.hash != "" {
+			create += " AND HASHED PASSWORD = " + types.QuoteString(l.hash) + keyOptions(l.keys)
+		}
+		creates = append(creates, create)
+		for _, other := range role.MemberOf {
+			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
+		}
+	}
+	return creates, append(grants, serviceLevelStatements(catalog.Roles)...)
+}
+
+// bareRoles returns the statements that create the missing roles which have a privilege on what is restored.
+func (r *restoring) bareRoles(grantees []string, objects []securable, existing []string) (creates []string) {
+	var names []string
+	for _, name := range r.roleCatalogs()[0].Roles.Names() {
+		holds := func(o securable) bool { return len(o.known) > 0 && o.heldBy(name) != 0 }
+		if !slices.Contains(existing, name) && (slices.Contains(grantees, name) || slices.ContainsFunc(objects, holds)) {
+			names, creates = append(names, name), append(creates, "CREATE ROLE IF NOT EXISTS "+types.QuoteString(name))
+		}
+	}
+	if names != nil {
+		r.notes = append(r.notes, fmt.Sprintf("These roles have only their privileges on the restored tables, and cannot "+
+			"log in: %s. Use ALTER ROLE … WITH LOGIN = true AND PASSWORD, or DROP ROLE.", strings.Join(names, ", ")))
+	}
+	return creates
+}
+
+// isRestored reports whether a resource is a table that is restored, or is in a keyspace that is restored as a whole.
+func (r *restoring) isRestored(resource string) bool {
+	kind, rest, _ := strings.Cut(resource, "/")
+	keyspace, _, _ := strings.Cut(rest, "/")
+	if kind != "roles" && slices.Contains(r.asked.whole, keyspace) {
+		return true
+	}
+	keyspace, name := schema.TableOfResource(resource)
+	return slices.ContainsFunc(r.tables, func(t *schema.Table) bool {
+		isView := func(v *schema.View) bool { return v.Name == name }
+		return t.Keyspace == keyspace && (t.Name == name || slices.ContainsFunc(t.Views, isView))
+	})
+}
+
+// cqlGrants returns the grants that privilegeStatements leaves out, and the roles that get them.
+func (r *restoring) cqlGrants(objects []securable) (grants, grantees []string) {
+	catalog := r.roleCatalogs()[0]
 	covered := map[string]bool{}
 	for _, o := range objects {
 		covered[o.resource] = true
@@ -34,37 +103,21 @@ func (r *restoring) restoreRoles(ctx context.Context) error {
 	}
 	for _, name := range catalog.Roles.Names() {
 		role, _ := catalog.Roles.Role(name)
-		who := types.QuoteString(name)
-		create := fmt.Sprintf("CREATE ROLE IF NOT EXISTS %s WITH LOGIN = %t AND SUPERUSER = %t", who, role.Login, role.Superuser)
-		if role.Hash != "" {
-			create += " AND HASHED PASSWORD = " + types.QuoteString(role.Hash) + keyOptions(keys[name])
-		}
-		creates = append(creates, create)
-		for _, other := range role.MemberOf {
-			grants = append(grants, "GRANT "+types.QuoteString(other)+" TO "+who)
-		}
 		for _, resource := range slices.Sorted(maps.Keys(role.Granted)) {
 			permissions := inCQL(catalog, resource, role.Granted[resource])
-			if permissions == 0 || covered[resource] {
+			now, ok := r.restoredResource(resource)
+			if permissions == 0 || covered[resource] || !r.allRoles && !r.isRestored(now) {
 				continue
 			}
-			now, ok := r.restoredResource(resource)
-			grant := "GRANT " + strings.Join(permissions.Names(), ", ") + " ON " + spell(now) + " TO " + who
+			grant := "GRANT " + strings.Join(permissions.Names(), ", ") + " ON " + spell(now) + " TO " + types.QuoteString(name)
 			if ok {
-				grants = append(grants, grant)
+				grants, grantees = append(grants, grant), append(grantees, name)
 			} else {
 				r.notes = append(r.notes, fmt.Sprintf("Skipped: %s: it was granted on another table of that name", grant))
 			}
 		}
 	}
-	grants = append(grants, serviceLevelStatements(catalog.Roles)...)
-	if err := r.execute(ctx, creates); err != nil {
-		return err
-	}
-	if err := r.grant(ctx, append(r.privilegeStatements(objects), grants...)); err != nil {
-		return err
-	}
-	return r.noteRegained(ctx, live.Grants)
+	return grants, grantees
 }
 
 // noteRegained names what the restore has granted to roles that existed, because it may have been revoked on purpose.
@@ -86,42 +139,80 @@ func (r *restoring) noteRegained(ctx context.Context, before map[string][]string
 	return nil
 }
 
-// keysToRestore returns the access keys of a catalog's roles, without those that a later backup or archive run shows as
-// ended. It notes the logins that come back, because the destination may not know of all revocations.
-func (r *restoring) keysToRestore(ctx context.Context, catalog *schema.Catalog, existing []string) map[string][]int64 {
+// login is what a role logs in with.
+type login struct {
+	hash string
+	keys []int64
+}
+
+// loginsToRestore returns the logins of a catalog's roles, without the access keys that a later backup or archive run
+// shows as ended. It notes the logins that come back, because the destination may not know of all revocations.
+func (r *restoring) loginsToRestore(ctx context.Context, catalog *schema.Catalog, existing []string) map[string]login {
 	var known []*schema.Catalog
+	passwords := catalog
 	if l, err := loadTimeline(ctx, r.store); err == nil {
 		at := r.time()
 		if r.past != nil {
 			at = r.past.at
 		}
-		known = l.catalogsSince(at)
+		if known = l.catalogsSince(at); !hasPasswords(catalog) {
+			passwords = cmp.Or(l.passwordsAt(at), catalog)
+			known = append(known, catalog)
+		}
 	} else {
 		r.notes = append(r.notes, fmt.Sprintf("Later backups could not be searched for revoked access keys: %v.", err))
 	}
-	keys, logins := map[string][]int64{}, []string(nil)
+	logins, names := map[string]login{}, []string(nil)
 	for _, name := range catalog.Roles.Names() {
-		role, _ := catalog.Roles.Role(name)
-		keys[name] = slices.Clone(role.AccessKeys())
+		role, ok := passwords.Roles.Role(name)
+		if !ok || role.Hash == "" {
+			continue
+		}
+		keys := slices.Clone(role.AccessKeys())
 		for _, c := range known {
 			if later, ok := c.Roles.Role(name); ok && c.Epoch >= catalog.Epoch {
-				keys[name] = slices.DeleteFunc(keys[name], func(key int64) bool {
-					return later.Hash != role.Hash || !slices.Contains(later.AccessKeys(), key)
+				keys = slices.DeleteFunc(keys, func(key int64) bool {
+					return later.Hash != role.Hash && hasPasswords(c) || !slices.Contains(later.AccessKeys(), key)
 				})
 			}
 		}
-		if role.Hash == "" || !role.Login || slices.Contains(existing, name) {
+		if logins[name] = (login{role.Hash, keys}); !role.Login || slices.Contains(existing, name) {
 			continue
 		}
-		if logins = append(logins, name); len(keys[name]) < len(role.AccessKeys()) {
+		if names = append(names, name); len(keys) < len(role.AccessKeys()) {
 			r.notes = append(r.notes, fmt.Sprintf("Access keys of %s that were ended after the backup are not restored.", name))
 		}
 	}
-	if logins != nil {
+	if names != nil {
 		r.notes = append(r.notes, fmt.Sprintf("These roles can log in again with the backup's passwords and access keys: %s. "+
-			"If you have ended any of that access since, use ALTER ROLE … WITH PASSWORD, or DROP ROLE.", strings.Join(logins, ", ")))
+			"If you have ended any of that access since, use ALTER ROLE … WITH PASSWORD, or DROP ROLE.", strings.Join(names, ", ")))
 	}
-	return keys
+	return logins
+}
+
+// hasPasswords is false for the catalog of a partial backup.
+func hasPasswords(c *schema.Catalog) bool {
+	return slices.ContainsFunc(c.Roles.Names(), func(name string) bool {
+		role, _ := c.Roles.Role(name)
+		return role.Hash != ""
+	})
+}
+
+// passwordsAt returns the last catalog up to a time that has passwords, or nil.
+func (l *timeline) passwordsAt(at int64) (last *schema.Catalog) {
+	var newest int64
+	consider := func(c *schema.Catalog, taken int64) {
+		if newest <= taken && taken <= at && hasPasswords(c) {
+			last, newest = c, taken
+		}
+	}
+	for _, m := range l.backups {
+		consider(m.state.Catalog, m.time())
+	}
+	for _, r := range l.runs {
+		consider(r.catalog, r.Time)
+	}
+	return last
 }
 
 // catalogsSince returns the catalogs from a time on. Their epochs can't tell: a change of roles leaves the epoch as it is.

@@ -47,6 +47,7 @@ type taking struct {
 	down     []string // datacenters that are left out
 	plain    bool     // also where nodes encrypt
 	buckets  bool     // the nodes were asked for snapshots of buckets' records
+	partial  bool     // the backup is not of the whole cluster (partial.go)
 	last     bool     // no attempt follows this one
 	meter    *meter
 	notes    []string
@@ -105,6 +106,9 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 	m.noteMoved(snapshots)
 	m.noteAge(snapshots)
 	if err := m.gather(snapshots); err != nil {
+		return nil, err
+	}
+	if t.partial, err = m.hidePasswords(); err != nil {
 		return nil, err
 	}
 	for i := range m.Nodes {

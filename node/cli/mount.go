@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -15,6 +16,7 @@ func mountCommand(p Program) *cli.Command {
 		Name: "mount", Usage: "serve a backup read-only, to query it without a cluster", ArgsUsage: backupArguments,
 		Description: `Loads the backup into a temporary directory, and answers CQL, SQL and HTTP queries until it is
 interrupted. It then deletes that directory. All writes are refused. A port of 0 picks a free one.
+Clients log in with the password that the command prints, or with --roles as the backup's roles.
 
 ` + destinationHelp + `Examples:
   nodedb backup mount /mnt/backups
@@ -27,7 +29,7 @@ interrupted. It then deletes that directory. All writes are refused. A port of 0
 			&cli.IntFlag{Name: "http-port", Value: 18181, Usage: "`PORT` for HTTP and the console"},
 			&cli.IntFlag{Name: "postgres-port", Value: 15432, Usage: "`PORT` for PostgreSQL clients"},
 			&cli.BoolFlag{Name: "roles", Usage: "require the logins of the backup's roles, and apply their permissions and masks"},
-			&cli.BoolFlag{Name: "allow-insecure", Usage: "allow an address other than loopback without --roles"}},
+			&cli.BoolFlag{Name: "allow-insecure", Usage: "allow an address other than loopback, although a mount has no TLS"}},
 	}, mountBackup)
 }
 
@@ -44,8 +46,9 @@ func mountBackup(c *cli.Context) error {
 	if err != nil || ip.IsUnspecified() {
 		return usageWithHelp(c, "--listen: expected one IP address of this machine, got %q", c.String("listen"))
 	}
-	if !ip.IsLoopback() && !c.Bool("roles") && !c.Bool("allow-insecure") {
-		return usageWithHelp(c, "anyone who reaches %s could read the whole backup: pass --roles to require logins, or --allow-insecure", ip)
+	if !ip.IsLoopback() && !c.Bool("allow-insecure") {
+		return usageWithHelp(c, "a mount has no TLS, so passwords and rows would reach %s in clear text: "+
+			"use an SSH tunnel to a loopback address, or pass --allow-insecure", ip)
 	}
 	names, err := storedNames(c, c.Args().Tail())
 	if err != nil {
@@ -70,6 +73,11 @@ func printMounted(m *backup.Mounted) {
 		what += ", replayed up to " + m.AsOf.Format(time.RFC3339Nano) + ","
 	}
 	stdout.Printf("%s is mounted read-only: %s\n", what, m.FullNames.Join(m.Tables, ", "))
-	stdout.Printf("  CQL         nodedb shell %s\n  PostgreSQL  psql postgres://%s\n  HTTP        http://%s\n", m.CQL, m.Postgres, m.HTTP)
+	user := cmp.Or(m.User, "ROLE")
+	stdout.Printf("  CQL         nodedb shell %s --username %s\n", m.CQL, user)
+	stdout.Printf("  PostgreSQL  psql postgres://%s@%s\n  HTTP        http://%s\n", user, m.Postgres, m.HTTP)
+	if m.Password != "" {
+		stdout.Printf("  Password    %s\n", m.Password)
+	}
 	stdout.Println("Press Ctrl-C to unmount it.")
 }

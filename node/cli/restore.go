@@ -37,10 +37,10 @@ nodedb backup list shows the times that are possible.
 		Flags: []cli.Flag{databasesFlag(), backupIDFlag(), toTimeFlag(), keyFileFlag(), scratchFlag(), throttleFlag(),
 			&cli.StringFlag{Name: "as", Usage: "restore under another `NAME`: KEYSPACE, KEYSPACE.TABLE, DATABASE or DATABASE.SCHEMA.TABLE"},
 			&cli.BoolFlag{Name: "merge", Usage: "restore into existing tables; their newer writes and deletes are kept"},
-			&cli.BoolFlag{Name: "yes", Usage: "on a terminal, do not ask before a merge that may bring back deleted rows"},
+			&cli.BoolFlag{Name: "yes", Usage: "allow a merge that may bring back deleted rows; otherwise only a terminal can confirm it"},
 			&cli.BoolFlag{Name: "unlogged-from-backup",
 				Usage: "with --to, restore tables without a change log as the last backup before the time has them"},
-			&cli.BoolFlag{Name: "roles", Usage: "also restore roles and permissions; an existing role keeps its password"},
+			&cli.BoolFlag{Name: "roles", Usage: "also restore the permissions on the tables, and with a whole cluster all roles; an existing role keeps its password"},
 			&cli.StringFlag{Name: "from-cluster", Usage: "accept a backup of another cluster, which has this `NAME`"}},
 	}, restore)
 }
@@ -78,11 +78,11 @@ func restore(c *cli.Context, n remote.Node) error {
 		FromCluster: c.String("from-cluster"),
 		Command:     repeatedCommand(c, n),
 		Confirm: func(warning string) bool {
-			if c.Bool("yes") || !terminal(os.Stdin) || !terminal(stderr) {
+			if c.Bool("yes") {
 				return true
 			}
 			stderr.Println(warning)
-			return confirmed(os.Stdin, stderr)
+			return terminal(os.Stdin) && terminal(stderr) && confirmed(os.Stdin, stderr)
 		},
 	})
 	if err != nil {
@@ -129,7 +129,9 @@ func backupSchemas(c *cli.Context) []schema.Place {
 // It leaves out the password.
 func repeatedCommand(c *cli.Context, n remote.Node) string {
 	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
-	for _, flag := range []string{"http-port", "username", "tls-ca", "tls-cert", "tls-key", "tls-node-names", "key-file", "from-cluster", "temp-dir"} {
+	for _, flag := range []string{
+		"http-port", "ca-key", "username", "tls-ca", "tls-cert", "tls-key", "tls-node-names", "key-file", "from-cluster", "temp-dir",
+	} {
 		if c.IsSet(flag) {
 			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
 		}

@@ -68,13 +68,13 @@ type client struct {
 }
 
 // connect returns a client of the CQL and PostgreSQL ports at two addresses.
-func connect(t *testing.T, role, native, postgres string) *client {
+func connect(t *testing.T, role, password, native, postgres string) *client {
 	t.Helper()
 	c := &client{ctx: t.Context(), idle: make(chan *pgconn.PgConn, maxIdleSessions)}
 	c.web = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleSessions}, Timeout: wait}
-	c.postgres = fmt.Sprintf("postgres://%s@%s/postgres?sslmode=disable", url.UserPassword(role, passwordOf(role)), postgres)
+	c.postgres = fmt.Sprintf("postgres://%s@%s/postgres?sslmode=disable", url.UserPassword(role, password), postgres)
 	var err error
-	login := wire.ClientOptions{User: role, Password: passwordOf(role), Timeout: wait, ConnectTimeout: wait}
+	login := wire.ClientOptions{User: role, Password: password, Timeout: wait, ConnectTimeout: wait}
 	c.native, err = wire.Dial(c.ctx, native, login)
 	must(t, err)
 	t.Cleanup(func() {
@@ -91,7 +91,7 @@ func connect(t *testing.T, role, native, postgres string) *client {
 func (d *database) login(t *testing.T, role string, node int) *client {
 	t.Helper()
 	n := d.Nodes[node]
-	c := connect(t, role, n.CQL(), n.Endpoint("postgres_port"))
+	c := connect(t, role, passwordOf(role), n.CQL(), n.Endpoint("postgres_port"))
 	c.s3 = "http://" + net.JoinHostPort(n.IP, n.Flags["s3-port"])
 	c.dynamoDB = "http://" + net.JoinHostPort(n.IP, n.Flags["dynamodb-port"])
 	r, err := http.NewRequestWithContext(c.ctx, http.MethodPost, n.URL("/v1/access-key"), nil)

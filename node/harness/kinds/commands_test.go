@@ -102,7 +102,7 @@ func backUpAndTruncate(r *round, tables []*table) error {
 }
 
 func merge(r *round, tables []*table) error {
-	return run(withNames(tables, "restore", "--merge", r.source.host(), r.backups()))
+	return run(withNames(tables, "restore", "--merge", "--yes", r.source.host(), r.backups()))
 }
 
 func checkMerged(t *testing.T, r *round, tb *table) {
@@ -142,8 +142,8 @@ func mount(r *round, tables []*table) error {
 		return err
 	}
 	var at struct {
-		CQL, Postgres string
-		Notes         []string
+		CQL, Postgres, User, Password string
+		Notes                         []string
 	}
 	if err := json.NewDecoder(stdout).Decode(&at); err != nil || at.CQL == "" {
 		defer cancel()
@@ -157,7 +157,7 @@ func mount(r *round, tables []*table) error {
 	if saysRowsLeftOut(strings.Join(at.Notes, " ")) {
 		return errRowsLeftOut
 	}
-	mounted := connect(r.t, superuser, at.CQL, at.Postgres)
+	mounted := connect(r.t, at.User, at.Password, at.CQL, at.Postgres)
 	for _, tb := range tables {
 		tb.mounted = mounted
 	}

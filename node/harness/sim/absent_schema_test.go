@@ -63,7 +63,7 @@ var workWithNodesDown = []struct{ name, script, transaction, command, tables str
 	{name: "scheduled backup", command: "backup --keep 2 --exclude-down"},
 	{name: "log archive", script: "SQL: INSERT INTO pg.a VALUES (21, 21)", command: "backup --log-only"},
 	{name: "restore to a time", command: "restore --to latest --as past", tables: "pg.a"},
-	{name: "merge", script: "SQL: SELECT count(*) FROM past.a => 21", command: "restore --merge", tables: "check.t"},
+	{name: "merge", script: "SQL: SELECT count(*) FROM past.a => 21", command: "restore --merge --yes", tables: "check.t"},
 	{name: "restore", script: "DROP KEYSPACE check\nDROP KEYSPACE pg", command: "restore"},
 	{name: "restored rows", script: `SELECT p FROM check.t WHERE v = 7 => 7
 		UPDATE check.n SET n = n + 1 WHERE k = 1

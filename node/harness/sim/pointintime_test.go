@@ -172,7 +172,7 @@ func TestRestoredTableHasALogOfItsOwn(t *testing.T) {
 		s.fill(consistency.All, 3)
 		s.mustOperate("backup", place)
 		s.play("TRUNCATE check.t")
-		s.mustOperate("restore", "--merge", place)
+		s.mustOperate("restore", "--merge", "--yes", place)
 		old.mustCatchUp(1) // a merge reaches the log, and positions stay valid
 		old.wantCopy()
 		s.wantRows(6)

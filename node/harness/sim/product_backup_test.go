@@ -224,7 +224,7 @@ func (r *productRun) restoreInto(via int, b productBackup, from *model.Table, ta
 		args = append(args, "--as", target)
 	}
 	if merge {
-		args = append(args, "--merge")
+		args = append(args, "--merge", "--yes")
 	}
 	keyspace, name, _ := strings.Cut(target, ".")
 	k, into := r.db[keyspace], r.db.Table(keyspace, name)
