@@ -59,7 +59,7 @@ func (c *cluster) withLogChange(ch *schema.Change) *schema.Change {
 		return ch
 	}
 	own := *ch
-	shows := c.Catalog().ShowsLog(ch) && feature.ShownLogs.In(c.ProtocolVersion())
+	shows := ch.ShowsLog(c.Catalog()) && feature.ShownLogs.In(c.ProtocolVersion())
 	own.More.Log = &schema.LogChange{Time: c.clock.Now(), Shows: shows}
 	return &own
 }

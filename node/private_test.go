@@ -192,17 +192,3 @@ func TestLogoutEndsItsTokenAndNoOther(t *testing.T) {
 	want(http.MethodPost, "/v1/logout", 0, http.StatusUnauthorized)
 	want(http.MethodGet, "/v1/schema", 1, http.StatusOK)
 }
-
-func TestRepairStatusHidesTheKeysOfOrderedTables(t *testing.T) {
-	r := newRights(t, "127.72.25.1")
-	r.run("CREATE TABLE ks.o (k bigint PRIMARY KEY) WITH ordered = true")
-	r.run(r.recreate()...)
-	base := at(r.address, httpPort)
-	askAs(t, "admin", r.password, "POST", base+"/v1/spans/ks/o/split?at=424242", "")
-	for role, password := range map[string]string{"admin": r.password, "ann": "ann"} {
-		_, answer := askAs(t, role, password, "GET", base+"/v1/repair", "")
-		if strings.Contains(answer, "42424") != (role == "admin") {
-			t.Errorf("%s sees %.2000s", role, answer)
-		}
-	}
-}

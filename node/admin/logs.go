@@ -104,7 +104,7 @@ func (a *API) describeLogs(answer *api.LogHeads, st *metalog.State) {
 	answer.Encrypted = a.Config.EncryptionKeyFile != "" || a.Config.EncryptionKeyCommand != ""
 	answer.Cluster, answer.ClusterID = st.Name, hex.EncodeToString(st.ClusterID[:])
 	// It has the roles, because a table that is newer than the backup has an owner.
-	answer.Catalog = st.Catalog.WithoutTokens().Append(nil)
+	answer.Catalog = schema.EndedTokens.RemovedFrom(st.Catalog).Append(nil)
 }
 
 func (a *API) logHead(ctx context.Context, t *schema.Table, at int64) api.LogHead {

@@ -30,15 +30,20 @@ func (a *API) repairStatus(w http.ResponseWriter, r *http.Request) {
 	catalog := a.Cluster.Catalog()
 	for _, rec := range records {
 		if t, ok := catalog.TableByStorage(rec.Table); ok {
-			shown := repairRange(t, &rec)
-			if t.Ordered != nil && !mayReadKeys(catalog, httpapi.RoleOf(r), t) { // its tokens are the first bytes of keys
-				shown.Start, shown.End = "", ""
-			}
-			status.Ranges = append(status.Ranges, shown)
+			status.Ranges = append(status.Ranges, repairRangeFor(catalog, httpapi.RoleOf(r), t, &rec))
 			status.FullNames.Add(catalog, t.Keyspace+"."+t.Name)
 		}
 	}
 	httpapi.Reply(w, status)
+}
+
+// repairRangeFor returns a range as a role may see it. The tokens of an ordered table are the first bytes of its keys.
+func repairRangeFor(catalog *schema.Catalog, role string, t *schema.Table, rec *antientropy.Status) api.RepairRange {
+	shown := repairRange(t, rec)
+	if t.Ordered != nil && !mayReadKeys(catalog, role, t) {
+		shown.Start, shown.End = "", ""
+	}
+	return shown
 }
 
 func repairRange(t *schema.Table, rec *antientropy.Status) api.RepairRange {

@@ -29,7 +29,7 @@ func (m *manifest) hidePasswords() (partial bool, _ error) {
 	}
 	st, err := metalog.DecodeState(m.State)
 	if err == nil {
-		st.Catalog = st.Catalog.WithoutPasswords()
+		st.Catalog = schema.PasswordHashes.RemovedFrom(st.Catalog)
 		m.State = st.Append(nil)
 	}
 	return true, err
@@ -44,5 +44,5 @@ func (a *archiving) catalogToStore(stored []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.WithoutPasswords().Append(nil), nil
+	return schema.PasswordHashes.RemovedFrom(c).Append(nil), nil
 }

@@ -47,7 +47,9 @@ type partCopy struct {
 // copyAll stores the sound rows of all parts, and removes from the manifest what cannot be restored.
 func (t *taking) copyAll(ctx context.Context, m *manifest) (err error) {
 	defer func() { m.discardUnused(context.WithoutCancel(ctx), t.store, err != nil) }()
-	if s := m.summary(); t.trusting {
+	if s := m.summary(); t.partial { // nobody knows yet how much of the shared files is stored
+		t.meter.begin("copying", 0)
+	} else if t.trusting {
 		t.meter.begin("copying", s.NewBytes)
 	} else {
 		t.meter.begin("copying and verifying", s.Bytes)

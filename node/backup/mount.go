@@ -198,7 +198,8 @@ func (m *mount) load(ctx context.Context, d Destination) (s Summary, err error) 
 	if !m.Roles {
 		m.user, m.password = mountRole, rand.Text()
 		create := fmt.Sprintf("CREATE ROLE %s WITH LOGIN = true AND SUPERUSER = true AND PASSWORD = '%s'", m.user, m.password)
-		if _, err := n.Engine().Query(ctx, &query.Session{Internal: true}, create, &query.Params{Timestamp: query.NoTimestamp}); err != nil {
+		params := query.Params{Timestamp: query.NoTimestamp}
+		if _, err := n.Engine().Query(ctx, &query.Session{Internal: true}, create, &params); err != nil {
 			return s, err
 		}
 	}

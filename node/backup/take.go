@@ -103,16 +103,8 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
 		return nil, errNeedsKey
 	}
-	m.noteMoved(snapshots)
-	m.noteAge(snapshots)
-	if err := m.gather(snapshots); err != nil {
+	if err := t.describe(m, snapshots); err != nil {
 		return nil, err
-	}
-	if t.partial, err = m.hidePasswords(); err != nil {
-		return nil, err
-	}
-	for i := range m.Nodes {
-		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
 	}
 	if t.uncovered, err = t.checkCoverage(m); err != nil {
 		return nil, err
@@ -135,6 +127,20 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		return nil, err
 	}
 	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
+}
+
+// describe gives a new manifest the tables, the state and the parts of the nodes' snapshots.
+func (t *taking) describe(m *manifest, snapshots []snapshot.Snapshot) (err error) {
+	m.noteMoved(snapshots)
+	m.noteAge(snapshots)
+	if err := m.gather(snapshots); err != nil {
+		return err
+	}
+	for i := range m.Nodes {
+		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
+	}
+	t.partial, err = m.hidePasswords()
+	return err
 }
 
 // write stores a backup under a claim. copyNew stores the files that have no checksum yet: no earlier backup has them.

@@ -40,7 +40,8 @@ nodedb backup list shows the times that are possible.
 			&cli.BoolFlag{Name: "yes", Usage: "allow a merge that may bring back deleted rows; otherwise only a terminal can confirm it"},
 			&cli.BoolFlag{Name: "unlogged-from-backup",
 				Usage: "with --to, restore tables without a change log as the last backup before the time has them"},
-			&cli.BoolFlag{Name: "roles", Usage: "also restore the permissions on the tables, and with a whole cluster all roles; an existing role keeps its password"},
+			&cli.BoolFlag{Name: "roles",
+				Usage: "also restore the permissions on the tables, and with a whole cluster all roles; an existing role keeps its password"},
 			&cli.StringFlag{Name: "from-cluster", Usage: "accept a backup of another cluster, which has this `NAME`"}},
 	}, restore)
 }

@@ -142,8 +142,8 @@ func (e *edit) followRecoveryLog(t *Table) {
 }
 
 // ShowsLog reports whether a change may open a log to all readers that has served only recovery: see LogChange.Shows.
-func (c *Catalog) ShowsLog(ch *Change) bool {
-	t, exists := c.Table(ch.Keyspace, ch.Name)
-	sets, _ := ch.LogOptions()
-	return sets && exists && ch.Op == AlterTable && t.LogsOnlyForRecovery()
+func (c *Change) ShowsLog(before *Catalog) bool {
+	t, exists := before.Table(c.Keyspace, c.Name)
+	sets, _ := c.LogOptions()
+	return sets && exists && c.Op == AlterTable && t.LogsOnlyForRecovery()
 }

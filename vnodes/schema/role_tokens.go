@@ -63,27 +63,29 @@ func (r *Roles) hasEndedTokens() bool {
 	return false
 }
 
-// WithoutTokens returns the catalog without the roles' ended tokens, which the previous release cannot read.
-func (c *Catalog) WithoutTokens() *Catalog {
-	if !c.Roles.hasEndedTokens() {
-		return c
-	}
-	return c.withEachRole(func(r *Role) { r.ended = nil })
-}
+// RolePart is a part of all roles that a backup may leave out.
+type RolePart byte
 
-// WithoutPasswords returns the catalog without the roles' password hashes.
-func (c *Catalog) WithoutPasswords() *Catalog {
-	return c.withEachRole(func(r *Role) { r.Hash = "" })
-}
+// The parts of roles.
+const (
+	EndedTokens RolePart = iota // The previous release cannot read a catalog that has them.
+	PasswordHashes
+)
 
-func (c *Catalog) withEachRole(change func(*Role)) *Catalog {
-	if c.Roles == nil {
+// RemovedFrom returns a catalog without the part.
+func (p RolePart) RemovedFrom(c *Catalog) *Catalog {
+	if c.Roles == nil || p == EndedTokens && !c.Roles.hasEndedTokens() {
 		return c
 	}
 	byName := map[string]*Role{}
 	for name, role := range c.Roles.all() {
-		byName[name] = new(*role)
-		change(byName[name])
+		copied := *role
+		if p == EndedTokens {
+			copied.ended = nil
+		} else {
+			copied.Hash = ""
+		}
+		byName[name] = &copied
 	}
 	return c.withRoles(byName, c.Roles.allLevels())
 }

@@ -28,7 +28,7 @@ func TestEndedTokensAreStoredAndBounded(t *testing.T) {
 			t.Errorf("token %d has ended: %t", token, !want)
 		}
 	}
-	if with, without := c.Append(nil)[0], c.WithoutTokens().Append(nil)[0]; with != privateLayout || without != 4 {
+	if with, without := c.Append(nil)[0], EndedTokens.RemovedFrom(c).Append(nil)[0]; with != privateLayout || without != 4 {
 		t.Errorf("the catalog has version %d, and %d without tokens", with, without)
 	}
 	full := *ann

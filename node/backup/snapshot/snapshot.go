@@ -57,7 +57,7 @@ var sameContentAs = map[byte]byte{20: 19}
 // state of a later version than their own. It leaves out the cluster's secret.
 func encodeState(st *metalog.State) []byte {
 	recorded := *st
-	recorded.Secret, recorded.Catalog = metalog.Secret{}, st.Catalog.WithoutTokens()
+	recorded.Secret, recorded.Catalog = metalog.Secret{}, schema.EndedTokens.RemovedFrom(st.Catalog)
 	if earlier, ok := sameContentAs[st.Version]; ok {
 		recorded.Version = earlier
 	}

@@ -195,7 +195,7 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch.WithCompanions(), before: d.Catalog()}
 	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable || ch.RenamesTable() {
-		shows := s.before.ShowsLog(ch) && feature.ShownLogs.In(d.keeper.cluster.ProtocolVersion())
+		shows := ch.ShowsLog(s.before) && feature.ShownLogs.In(d.keeper.cluster.ProtocolVersion())
 		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp(), Shows: shows}
 	}
 	if s.after, target, err = s.before.Apply(&s.ch, s.before.Epoch+1); err != nil || s.after == s.before {
