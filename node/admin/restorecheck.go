@@ -44,7 +44,7 @@ func (a *API) storedCatalog(r *http.Request) (api.StoredCatalog, error) {
 		answer.Grants = grantsOf(catalog.Roles)
 	}
 	catalog.Roles = nil // a restore doesn't need the password hashes
-	answer.Catalog = schema.EndedTokens.RemovedFrom(catalog).Append(nil)
+	answer.Catalog = catalog.Append(nil)
 	return answer, nil
 }
 
