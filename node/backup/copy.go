@@ -97,7 +97,7 @@ func (c *partCopy) copyFiles(ctx context.Context) error {
 	}
 	for i := range p.Files {
 		o := &p.Files[i]
-		if o.Backup == c.backup.ID && o.SHA256 != "" { // trim has stored it
+		if o.Trimmed { // trim has stored it
 			continue
 		}
 		err := c.copyFile(ctx, o)

@@ -73,6 +73,9 @@ type part struct {
 	Lost []snapshot.LostSpan `json:"lost,omitempty"`
 	// Uncut says that the node missed the cut of transactions (cut.go).
 	Uncut bool `json:"uncut,omitempty"`
+
+	// trimmedBefore has, by name, what earlier backups have stored in place of the files of a part that is being copied.
+	trimmedBefore map[string]*object
 }
 
 type object struct {
@@ -81,6 +84,8 @@ type object struct {
 	SHA256 string `json:"sha256"`
 	// Verified says that the bytes with this checksum are an SSTable or a blob file whose blocks are all sound.
 	Verified bool `json:"verified,omitempty"`
+	// Trimmed says that the file replaces one of the node, which had something of other tables (partial.go).
+	Trimmed bool `json:"trimmed,omitempty"`
 }
 
 // prefix tells the files of a part from those of the backup's other parts.

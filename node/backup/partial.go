@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -97,7 +98,7 @@ func (t *trimming) run(ctx context.Context) (unchanged []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return unchanged, t.keep(ctx, name, io.NopCloser(bytes.NewReader(manifest)), int64(len(manifest)))
+	return unchanged, t.keep(ctx, name, io.NewSectionReader(bytes.NewReader(manifest), 0, int64(len(manifest))))
 }
 
 // own returns an error that is not the part's, and notes it.
@@ -146,13 +147,23 @@ func (t *trimming) replace(ctx context.Context, name string, write func(vfs.File
 	if err != nil {
 		return t.own(err)
 	}
-	return t.keep(ctx, name, f, info.Size())
+	defer func() { _ = f.Close() }() // it was only read
+	return t.keep(ctx, name, io.NewSectionReader(f, 0, info.Size()))
 }
 
-// keep stores a new file of the part. It closes content.
-func (t *trimming) keep(ctx context.Context, name string, content io.ReadCloser, size int64) error {
-	o := object{File: snapshot.File{Name: name, Bytes: size, Written: time.Now().UnixNano()}, Backup: t.backup.ID}
-	err := t.put(ctx, &o, content)
+// keep stores a new file of the part, unless an earlier backup has a sound copy of it.
+func (t *trimming) keep(ctx context.Context, name string, content *io.SectionReader) error {
+	if earlier := t.part.trimmedBefore[name]; earlier != nil && earlier.SHA256 != "" {
+		sum := sha256.New()
+		_, err := io.Copy(sum, io.NewSectionReader(content, 0, content.Size()))
+		if err == nil && fmt.Sprintf("%x", sum.Sum(nil)) == earlier.SHA256 && t.verifyReused(ctx, earlier) == nil {
+			t.stored = append(t.stored, *earlier)
+			return nil
+		}
+	}
+	file := snapshot.File{Name: name, Bytes: content.Size(), Written: time.Now().UnixNano()}
+	o := object{File: file, Backup: t.backup.ID, Trimmed: true}
+	err := t.put(ctx, &o, io.NopCloser(content))
 	t.stored = append(t.stored, o)
 	return t.own(err)
 }

@@ -46,6 +46,9 @@ func TestPartialBackupHasNothingOfOtherTables(t *testing.T) {
 	named, snapshot := t.TempDir(), t.TempDir()
 	c.mustCommand("backup", named, "ks.t")
 	c.mustCommand("backup", "--snapshot", "mine", snapshot)
+	if again := c.mustCommand("backup", "--snapshot", "mine", "--keep", "1", snapshot); again.NewBytes != 0 {
+		t.Errorf("the same snapshot takes another %d bytes", again.NewBytes)
+	}
 	for i, place := range []string{named, snapshot} {
 		wantAbsent(t, place, key, value, batched)
 		c.mustCommand("restore", "--as", fmt.Sprint("ks.copy", i), place, "ks.t")

@@ -449,20 +449,29 @@ type earlierCopy struct {
 // earlierCopies finds the files of m that earlier backups have, by their names in the store.
 func (m *manifest) earlierCopies(earlier []*manifest) map[string]earlierCopy {
 	type identity struct {
-		part string
-		file snapshot.File
+		part    string
+		file    snapshot.File
+		trimmed bool // Only its checksum tells whether such a file is the same.
 	}
 	wanted := map[identity]*object{}
-	for _, p := range m.Nodes {
-		for i := range p.Files {
-			wanted[identity{p.prefix(), p.Files[i].File}] = &p.Files[i]
+	for n := range m.Nodes {
+		p := &m.Nodes[n]
+		p.trimmedBefore = map[string]*object{}
+		for i, o := range p.Files {
+			p.trimmedBefore[o.Name] = new(object)
+			wanted[identity{p.prefix(), o.File, false}] = &p.Files[i]
+			wanted[identity{p.prefix(), snapshot.File{Name: o.Name}, true}] = p.trimmedBefore[o.Name]
 		}
 	}
 	copies := map[string]earlierCopy{}
 	for _, e := range earlier {
 		for _, p := range e.Nodes {
 			for _, o := range p.Files {
-				if w := wanted[identity{p.prefix(), o.File}]; w != nil {
+				id := identity{p.prefix(), o.File, o.Trimmed}
+				if o.Trimmed {
+					id.file = snapshot.File{Name: o.Name}
+				}
+				if w := wanted[id]; w != nil {
 					copies[p.nameOf(&o)] = earlierCopy{w, o}
 				}
 			}
