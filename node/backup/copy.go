@@ -41,12 +41,15 @@ type partCopy struct {
 	recopied []string          // files of earlier backups that were damaged in the destination
 	archived int               // the number of files of earlier backups that S3 has archived
 	unusable error             // why none of the part's rows can be used
+	trimmed  bool              // the part has nothing of other tables (partial.go)
 }
 
 // copyAll stores the sound rows of all parts, and removes from the manifest what cannot be restored.
 func (t *taking) copyAll(ctx context.Context, m *manifest) (err error) {
 	defer func() { m.discardUnused(context.WithoutCancel(ctx), t.store, err != nil) }()
-	if s := m.summary(); t.trusting {
+	if s := m.summary(); t.partial { // nobody knows yet how much of the shared files is stored
+		t.meter.begin("copying", 0)
+	} else if t.trusting {
 		t.meter.begin("copying", s.NewBytes)
 	} else {
 		t.meter.begin("copying and verifying", s.Bytes)
@@ -86,8 +89,17 @@ func (m *manifest) discardUnused(ctx context.Context, s destination.Store, faile
 
 func (c *partCopy) copyFiles(ctx context.Context) error {
 	p, unreadable := c.part, 0
+	if c.partial {
+		err := c.trim(ctx, func(o *object, to io.Writer) error { return c.readFromNode(ctx, o, to) })
+		if err != nil && !errors.Is(err, errNotTrimmed) {
+			return fmt.Errorf("the files of %s: %w", p.Address, err)
+		}
+	}
 	for i := range p.Files {
 		o := &p.Files[i]
+		if o.Trimmed { // trim has stored it
+			continue
+		}
 		err := c.copyFile(ctx, o)
 		if errors.Is(err, errUnreadable) && ctx.Err() == nil {
 			if c.snapshotIsGone(ctx) {
@@ -220,6 +232,9 @@ func (c *partCopy) fallBack(ctx context.Context) {
 	}
 	if c.unusable == nil && len(c.damage) > 0 {
 		c.unusable = c.salvage(ctx)
+	}
+	if c.unusable == nil && c.partial && !c.trimmed {
+		c.unusable = c.trim(ctx, func(o *object, to io.Writer) error { return c.part.fetch(ctx, c.store, o, to) })
 	}
 	if c.unusable != nil {
 		c.leaveOut(address, c.unusable)

@@ -47,6 +47,7 @@ type taking struct {
 	down     []string // datacenters that are left out
 	plain    bool     // also where nodes encrypt
 	buckets  bool     // the nodes were asked for snapshots of buckets' records
+	partial  bool     // the backup is not of the whole cluster (partial.go)
 	last     bool     // no attempt follows this one
 	meter    *meter
 	notes    []string
@@ -102,13 +103,8 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		slices.ContainsFunc(snapshots, func(s snapshot.Snapshot) bool { return s.Encrypted }) {
 		return nil, errNeedsKey
 	}
-	m.noteMoved(snapshots)
-	m.noteAge(snapshots)
-	if err := m.gather(snapshots); err != nil {
+	if err := t.describe(m, snapshots); err != nil {
 		return nil, err
-	}
-	for i := range m.Nodes {
-		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
 	}
 	if t.uncovered, err = t.checkCoverage(m); err != nil {
 		return nil, err
@@ -131,6 +127,20 @@ func (t *taking) attempt(ctx context.Context) (_ *manifest, err error) {
 		return nil, err
 	}
 	return m, m.write(ctx, t.store, earlier, func() error { return t.copyAll(ctx, m) })
+}
+
+// describe gives a new manifest the tables, the state and the parts of the nodes' snapshots.
+func (t *taking) describe(m *manifest, snapshots []snapshot.Snapshot) (err error) {
+	m.noteMoved(snapshots)
+	m.noteAge(snapshots)
+	if err := m.gather(snapshots); err != nil {
+		return err
+	}
+	for i := range m.Nodes {
+		m.Nodes[i].Uncut = t.uncut[m.Nodes[i].HostID]
+	}
+	t.partial, err = m.hidePasswords()
+	return err
 }
 
 // write stores a backup under a claim. copyNew stores the files that have no checksum yet: no earlier backup has them.
@@ -439,20 +449,29 @@ type earlierCopy struct {
 // earlierCopies finds the files of m that earlier backups have, by their names in the store.
 func (m *manifest) earlierCopies(earlier []*manifest) map[string]earlierCopy {
 	type identity struct {
-		part string
-		file snapshot.File
+		part    string
+		file    snapshot.File
+		trimmed bool // Only its checksum tells whether such a file is the same.
 	}
 	wanted := map[identity]*object{}
-	for _, p := range m.Nodes {
-		for i := range p.Files {
-			wanted[identity{p.prefix(), p.Files[i].File}] = &p.Files[i]
+	for n := range m.Nodes {
+		p := &m.Nodes[n]
+		p.trimmedBefore = map[string]*object{}
+		for i, o := range p.Files {
+			p.trimmedBefore[o.Name] = new(object)
+			wanted[identity{p.prefix(), o.File, false}] = &p.Files[i]
+			wanted[identity{p.prefix(), snapshot.File{Name: o.Name}, true}] = p.trimmedBefore[o.Name]
 		}
 	}
 	copies := map[string]earlierCopy{}
 	for _, e := range earlier {
 		for _, p := range e.Nodes {
 			for _, o := range p.Files {
-				if w := wanted[identity{p.prefix(), o.File}]; w != nil {
+				id := identity{p.prefix(), o.File, o.Trimmed}
+				if o.Trimmed {
+					id.file = snapshot.File{Name: o.Name}
+				}
+				if w := wanted[id]; w != nil {
 					copies[p.nameOf(&o)] = earlierCopy{w, o}
 				}
 			}

@@ -140,3 +140,10 @@ func (e *edit) followRecoveryLog(t *Table) {
 	}
 	e.own(k).put(n)
 }
+
+// ShowsLog reports whether a change may open a log to all readers that has served only recovery: see LogChange.Shows.
+func (c *Change) ShowsLog(before *Catalog) bool {
+	t, exists := before.Table(c.Keyspace, c.Name)
+	sets, _ := c.LogOptions()
+	return sets && exists && c.Op == AlterTable && t.LogsOnlyForRecovery()
+}
