@@ -23,6 +23,14 @@ import (
 
 var storeChanged = fault.New("node/store-changed")
 
+// beforeApply does what must be done before a state of the metadata log is stored, because a crash would skip it later.
+func (n *instance) beforeApply(ctx context.Context, st, next *metalog.State) error {
+	if err := n.snapshots.BeforeDrop(ctx, st, next); err != nil {
+		return err
+	}
+	return n.topology.Leftovers.Drop(ctx, st, next)
+}
+
 // applied publishes a state of the metadata log: storage first, so that what a view names exists.
 //
 // The log's goroutine may be ahead of the state that Start found when it opened the log: an older state changes nothing.
@@ -32,7 +40,7 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 	if n.cluster.View().Epoch > st.Epoch {
 		return
 	}
-	n.snapshots.BeforeDrop(n.cluster.published, st)
+	n.snapshots.KeepLogs(n.cluster.published, st)
 	last := cmp.Or(n.cluster.published, &metalog.State{})
 	if last.Generation != st.Generation {
 		n.witness.Forget()
