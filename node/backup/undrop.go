@@ -110,7 +110,18 @@ func droppedOf(byAddress map[string]*snapshot.Snapshot, members []string) (Dropp
 	return d, nil
 }
 
+// orSchema reads a name as DATABASE.SCHEMA if only that has a copy, and returns the schema's keyspace then.
+func orSchema(all []Dropped, name string) string {
+	isKept := func(name string) bool { return slices.ContainsFunc(all, func(d Dropped) bool { return d.has(name) }) }
+	database, schema, ok := strings.Cut(name, ".")
+	if ok && schema != dbname.Public && !isKept(name) && isKept(dbname.Keyspace(database, schema)) {
+		return dbname.Keyspace(database, schema)
+	}
+	return name
+}
+
 // chooseDropped returns the newest copy of each name, or the copy with an ID. The notes mention older copies.
+// It replaces the names of schemas in o by those of their keyspaces.
 func chooseDropped(all []Dropped, o *RestoreOptions) (chosen []Dropped, notes []string, _ error) {
 	if o.ID != "" {
 		all = slices.DeleteFunc(all, func(d Dropped) bool { return d.ID != o.ID })
@@ -121,15 +132,18 @@ func chooseDropped(all []Dropped, o *RestoreOptions) (chosen []Dropped, notes []
 			return all, nil, nil
 		}
 	}
-	for _, name := range o.Tables {
+	o.Tables = slices.Clone(o.Tables)
+	for i, given := range o.Tables {
+		name := orSchema(all, given)
+		o.Tables[i] = name
 		copies := slices.DeleteFunc(slices.Clone(all), func(d Dropped) bool { return !d.has(name) })
 		if len(copies) == 0 {
 			return nil, nil, fmt.Errorf("no node has a copy of %s: nodedb undrop without a name lists the copies. "+
-				"If it has expired, or auto_snapshot was off, restore a backup", name)
+				"If it has expired, or auto_snapshot was off, restore a backup", given)
 		}
 		newest := copies[len(copies)-1]
 		if len(copies) > 1 {
-			notes = append(notes, fmt.Sprintf("This is the newest of %d copies of %s. Choose another with --id.", len(copies), name))
+			notes = append(notes, fmt.Sprintf("Copy %s is the newest of %d. Choose another with --id.", newest.ID, len(copies)))
 		}
 		if !slices.ContainsFunc(chosen, func(d Dropped) bool { return d.Snapshot == newest.Snapshot }) {
 			chosen = append(chosen, newest)

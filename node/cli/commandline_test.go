@@ -23,6 +23,7 @@ var singleValued = map[string]string{
 		"hidden-ttl",
 	"backup":  "snapshot unless-since id to",
 	"restore": "id to as from-cluster",
+	"undrop":  "id as",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +
 		"sink-tls-key max-record-size",
 	"bench": "keys driver consistency keyspace addresses peer peer-binary binary sync peer-sync fill",

@@ -77,7 +77,7 @@ func (k *Keeper) takeDropped(ctx context.Context, s *Snapshot, st *metalog.State
 		}
 	}
 	described := *st
-	described.Catalog = excerpt(st.Catalog, tables)
+	described.Catalog = excerpt(st.Catalog.RolledBack(), tables)
 	k.stamp(s, time.Duration(k.Cluster.Config().AutoSnapshotTTL))
 	if rows, small := k.readSmall(ctx, tables); small {
 		s.Young = !slices.ContainsFunc(tables, k.ages.isOld)
@@ -91,14 +91,18 @@ func (k *Keeper) takeDropped(ctx context.Context, s *Snapshot, st *metalog.State
 }
 
 // excerpt returns the part of a catalog that a restore of some tables reads, so that a DROP does not cost as much as all
-// tables together. The result is only fit to be encoded.
+// tables together. The result is only fit to be encoded. REQUIRES: c has no drafts.
 //
 // A backup of a snapshot takes a keyspace or a cluster for whole if the snapshot has all its tables, and then replaces
 // the older backups of every other table. So the excerpt keeps one more table wherever it leaves some out.
 func excerpt(c *schema.Catalog, tables []*schema.Table) *schema.Catalog {
 	databases, needed := map[string]bool{}, map[*schema.Table]bool{}
 	need := func(t *schema.Table) { databases[c.Keyspaces[t.Keyspace].Principal()], needed[t] = true, true }
-	for _, t := range tables {
+	for _, named := range tables {
+		t, ok := c.Table(named.Keyspace, named.Name)
+		if !ok {
+			return c
+		}
 		need(t)
 		for _, l := range c.LinksOf(t) {
 			need(l.Parent)
@@ -108,7 +112,7 @@ func excerpt(c *schema.Catalog, tables []*schema.Table) *schema.Catalog {
 	var other *schema.Keyspace
 	for name, k := range c.Keyspaces {
 		switch {
-		case schema.IsTransient(name) || k.Draft != nil:
+		case schema.IsTransient(name):
 		case databases[k.Principal()]:
 			part.Keyspaces[name] = keyspaceExcerpt(k, needed)
 		case k.Tables.Len() > 0 && (other == nil || name < other.Name):

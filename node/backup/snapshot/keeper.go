@@ -156,7 +156,7 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 func (k *Keeper) BeforeCleanup(
 	ctx context.Context, st *metalog.State, name string, all []*schema.Table, holds func(*schema.Table) (bool, error),
 ) error {
-	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) {
+	if !k.Cluster.Config().SnapshotBeforeCleanup || k.Shelf.Has(name) {
 		return nil
 	}
 	var tables []*schema.Table

@@ -89,8 +89,11 @@ func (k *Keeper) giveWay() (err error) {
 	}
 	kept, evicted, bytes := within(kept, k.allowance())
 	for _, s := range evicted {
-		k.Logger.Warn("deleting an automatic snapshot early, because the disk is short of space", "name", s.Name)
-		err = errors.Join(err, k.Shelf.Clear(s.Name))
+		if failed := k.Shelf.Clear(s.Name); failed != nil {
+			err = errors.Join(err, failed)
+			continue
+		}
+		k.Logger.Warn("deleted an automatic snapshot early, because the disk is short of space", "name", s.Name)
 	}
 	young := slices.DeleteFunc(kept, func(s Snapshot) bool { return !s.Young })
 	k.budget.bytes.Add(bytes - bytesBefore) // what was added meanwhile stays counted
