@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -32,19 +32,30 @@ const (
 	AuthorityKey  = "ca.key"
 )
 
-// Found makes an authority in a folder, which must not have one: ca.pem, which everybody may have, and ca.key, which only who makes certificates needs. With it goes the secret that all nodes of the
-// cluster have in common, and that each node's key file has, too.
+// authorityName is the common name of every CA that nodedb creates.
+const authorityName = "nodedb authority"
+
+// keyBlock is the PEM block of the keys that nodedb creates.
+const keyBlock = "PRIVATE KEY"
+
+// Found creates a CA in a folder that has none: ca.pem, which is public, and ca.key, which cakey.go describes.
 func Found(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	pair, err := sign(authorityTemplate(), nil, nil)
 	if err != nil {
 		return err
 	}
-	t := template("nodedb authority", authorityYears)
+	pair.key = slices.Concat(pair.key, encodeBlocks(secretBlock, NewSecret()), pair.cert)
+	return pair.write(dir, "ca")
+}
+
+func authorityTemplate() *x509.Certificate {
+	t := template(authorityName, authorityYears)
+	t.Subject.SerialNumber = rand.Text() // with equal subjects, a cross certificate would look self-signed
 	t.IsCA, t.BasicConstraintsValid, t.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
-	return write(dir, "ca", t, []*x509.Certificate{t}, key, key, NewSecret())
+	return t
 }
 
 func template(name string, years int) *x509.Certificate {
@@ -57,35 +68,32 @@ func template(name string, years int) *x509.Certificate {
 	}
 }
 
-// write signs a certificate and writes NAME.key, then NAME.pem. Neither may be there. issuers has the signer's
-// certificate first; the intermediate ones among them follow the new certificate in its file.
-func write(
-	dir, name string, t *x509.Certificate, issuers []*x509.Certificate, key *ecdsa.PrivateKey, by crypto.PrivateKey,
-	secrets ...[]byte,
-) error {
-	cert, err := x509.CreateCertificate(rand.Reader, t, issuers[0], &key.PublicKey, by)
+// keyPair is a certificate and its key, as PEM.
+type keyPair struct{ cert, key []byte }
+
+// sign creates a key and its certificate. Without an issuer, the certificate signs itself.
+func sign(t, issuer *x509.Certificate, by crypto.PrivateKey) (keyPair, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return err
+		return keyPair{}, err
+	}
+	if issuer == nil {
+		issuer, by = t, key
+	}
+	cert, err := x509.CreateCertificate(rand.Reader, t, issuer, &key.PublicKey, by)
+	if err != nil {
+		return keyPair{}, err
 	}
 	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
+	return keyPair{encodeBlocks(certificateBlock, cert), encodeBlocks(keyBlock, raw)}, err
+}
+
+// write creates NAME.key, then NAME.pem. Neither may exist.
+func (p keyPair) write(dir, name string) error {
+	if err := create(filepath.Join(dir, name+".key"), p.key, 0o600); err != nil {
 		return err
 	}
-	private := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})
-	for _, secret := range secrets {
-		private = append(private, pem.EncodeToMemory(&pem.Block{Type: secretBlock, Bytes: secret})...)
-	}
-	if err := create(filepath.Join(dir, name+".key"), private, 0o600); err != nil {
-		return err
-	}
-	chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
-	for _, issuer := range issuers {
-		if issuer.Subject.String() == issuer.Issuer.String() || issuer == t {
-			break
-		}
-		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: issuer.Raw})...)
-	}
-	return create(filepath.Join(dir, name+".pem"), chain, 0o644)
+	return create(filepath.Join(dir, name+".pem"), p.cert, 0o644)
 }
 
 func create(name string, text []byte, mode fs.FileMode) error {
@@ -97,21 +105,25 @@ func create(name string, text []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = f.Write(text)
-	return errors.Join(err, f.Close())
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // IssueNode makes the certificate of a node, DIR/HOST.pem and .key, for its address or name and others that it has.
 func IssueNode(dir, host string, more ...string) error {
-	t := template(host, certYears)
+	return issue(dir, host, nodeTemplate(certYears, append([]string{host}, more...)), true)
+}
+
+func nodeTemplate(years int, hosts []string) *x509.Certificate {
+	t := template(hosts[0], years)
 	t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	for _, h := range append([]string{host}, more...) {
+	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
 			t.IPAddresses = append(t.IPAddresses, ip)
 		} else {
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}
-	return issue(dir, host, t, true)
+	return t
 }
 
 // IssueClient makes a client's certificate, DIR/NAME.pem and .key. No node takes it for another node's.
@@ -125,7 +137,12 @@ func issue(dir, name string, t *x509.Certificate, node bool) error {
 	if name == "" || name != filepath.Base(name) || name == "ca" {
 		return fmt.Errorf("%q is not a valid file name for a certificate", name)
 	}
-	authority, err := load(Files{Cert: filepath.Join(dir, AuthorityCert), Key: filepath.Join(dir, AuthorityKey)})
+	var authority *loaded
+	path := filepath.Join(dir, AuthorityKey)
+	text, err := readCAKey(path)
+	if err == nil {
+		authority, err = parse(Files{Cert: filepath.Join(dir, AuthorityCert), Key: path}, contents{cert: text, key: text})
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("there is no certificate authority (CA) in %s (create one with nodedb cert ca): %w", dir, err)
 	}
@@ -136,13 +153,19 @@ func issue(dir, name string, t *x509.Certificate, node bool) error {
 		return fmt.Errorf("%s is not a certificate authority (CA): it lacks the basic constraint CA:TRUE",
 			filepath.Join(dir, AuthorityCert))
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	pair, err := sign(t, authority.cert.Leaf, authority.cert.PrivateKey)
 	if err != nil {
 		return err
 	}
-	secrets := authority.file.secrets
-	if !node {
-		secrets = nil
+	for _, issuer := range authority.chain { // the intermediate ones follow the new certificate
+		if issuer.Subject.String() == issuer.Issuer.String() {
+			break
+		}
+		pair.cert = append(pair.cert, encodeBlocks(certificateBlock, issuer.Raw)...)
 	}
-	return write(dir, name, t, authority.chain, key, authority.cert.PrivateKey, secrets...)
+	pair.cert = append(pair.cert, encodeBlocks(certificateBlock, decodeBlocks(crossBlock, text)...)...)
+	if node {
+		pair.key = append(pair.key, encodeBlocks(secretBlock, authority.file.secrets...)...)
+	}
+	return pair.write(dir, name)
 }

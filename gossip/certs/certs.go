@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,13 @@ type Files struct {
 	CA        string // the authorities that the other side's certificate has to be of; "": those of the machine, and no client's certificate is looked at
 	// NodeNames are the patterns of tls_node_names. A client checks them in place of the server's address.
 	NodeNames []string
+
+	// CAKey takes the place of Cert and Key: the Keeper issues its own certificate, and trusts the key's CA beside CA.
+	CAKey string
+	// Hosts are the names and addresses in that certificate, which is then a node's. Without them, it is a client's.
+	Hosts []string
+	// Superuser makes that client's certificate log in as a superuser.
+	Superuser bool
 }
 
 const (
@@ -35,9 +43,11 @@ const (
 type Keeper struct {
 	files  Files
 	logger *slog.Logger
+	copied *loaded // by CopyWhileRefusing, which only one goroutine calls
 
 	mu      sync.Mutex
 	node    bool // see ActAsNode
+	unnamed bool // see Unnamed
 	now     *loaded
 	warned  bool // of the expiry of now
 	looked  time.Time
@@ -54,6 +64,7 @@ type loaded struct {
 	cert                           tls.Certificate
 	chain                          []*x509.Certificate // of cert
 	authorities                    *x509.CertPool      // nil without CA
+	authoritiesPEM                 []byte
 	names                          nodeNames
 	file                           keyring // the secrets in the key file
 	server, knowing, nodes, client *tls.Config
@@ -82,29 +93,41 @@ func read(name string) ([]byte, error) {
 
 func parse(f Files, text contents) (_ *loaded, err error) {
 	l := &loaded{text: text, names: compileNames(f.NodeNames)}
-	if f.CA != "" {
+	if f.CAKey != "" {
+		if text, err = selfIssue(f, text); err != nil {
+			return nil, err
+		}
+	}
+	if f.CA != "" || f.CAKey != "" {
+		l.authoritiesPEM = encodeBlocks(certificateBlock, decodeBlocks(certificateBlock, text.ca)...) // without any key
 		if l.authorities = x509.NewCertPool(); !l.authorities.AppendCertsFromPEM(text.ca) {
 			return nil, fmt.Errorf("%s contains no certificate", f.CA)
 		}
 	}
-	if f.Cert != "" || f.Key != "" {
+	if f.Cert != "" || f.Key != "" || f.CAKey != "" {
 		if l.cert, err = tls.X509KeyPair(text.cert, text.key); err != nil {
 			if bytes.Contains(text.key, []byte("ENCRYPTED")) {
 				err = errEncryptedKey
 			}
 			return nil, fmt.Errorf("%s and %s: %w", f.Cert, f.Key, err)
 		}
-		for _, der := range l.cert.Certificate {
-			if c, err := x509.ParseCertificate(der); err == nil { // X509KeyPair has parsed the first one
-				l.chain = append(l.chain, c)
-			}
-		}
-		if l.file, err = newKeyring(secretsOf(text.key)); err != nil {
+		l.chain = parseChain(l.cert.Certificate) // X509KeyPair has parsed the first one
+		if l.file, err = newKeyring(decodeBlocks(secretBlock, text.key)); err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", f.Key, secretBlock, err)
 		}
 	}
 	l.configure()
 	return l, nil
+}
+
+// parseChain leaves out the certificates that can't be parsed.
+func parseChain(ders [][]byte) (chain []*x509.Certificate) {
+	for _, der := range ders {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			chain = append(chain, c)
+		}
+	}
+	return chain
 }
 
 // configure makes the configurations once a load: sessions can be resumed only by the same one.
@@ -122,14 +145,16 @@ func (l *loaded) configure() {
 }
 
 // following is a server's configuration that each handshake takes anew.
-func (k *Keeper) following(which func(*loaded) *tls.Config) *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return which(k.current()), nil }}
+func (k *Keeper) following(which func(*loaded, *tls.ClientHelloInfo) *tls.Config) *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		return which(k.current(), hello), nil
+	}}
 }
 
 // ForClients is what clients are served by; certified: only those that have a certificate of CA.
 func (k *Keeper) ForClients(certified bool) *tls.Config {
-	return k.following(func(l *loaded) *tls.Config {
-		if certified {
+	return k.following(func(l *loaded, hello *tls.ClientHelloInfo) *tls.Config {
+		if certified || l.authorities != nil && slices.Contains(hello.SupportedProtos, keyProtocol) {
 			return l.knowing
 		}
 		return l.server
@@ -138,16 +163,25 @@ func (k *Keeper) ForClients(certified bool) *tls.Config {
 
 // ForNodes is what other nodes are served by.
 func (k *Keeper) ForNodes() *tls.Config {
-	return k.following(func(l *loaded) *tls.Config { return l.nodes })
+	return k.following(func(l *loaded, _ *tls.ClientHelloInfo) *tls.Config { return l.nodes })
 }
 
-// To is what one connects with to a server whose certificate is for a host: a name or an address. With NodeNames, the
-// server has to be a node instead. The configuration follows renewals of the client's certificate.
+// To is what one connects with to a server whose certificate is for a host: a name or an address. With NodeNames, a CA
+// key, or a node's certificate from nodedb cert, the server has to be a node instead, at any address. The configuration
+// follows renewals of the client's certificate.
 func (k *Keeper) To(host string) *tls.Config {
 	l := k.current()
 	c := l.client.Clone()
-	if c.ServerName = host; len(l.names) > 0 {
+	c.ServerName = host
+	isNode := l.cert.Leaf != nil && IsFromOwnCA(l.cert.Leaf) && hasUsage(l.cert.Leaf, x509.ExtKeyUsageServerAuth)
+	if len(l.names) > 0 || k.files.CAKey != "" || isNode {
 		c = k.toNode(host)
+		c.VerifyConnection = func(s tls.ConnectionState) error {
+			return k.current().verifyNamed(s.PeerCertificates, x509.ExtKeyUsageServerAuth)
+		}
+	}
+	if k.files.Superuser {
+		c.NextProtos = []string{"http/1.1", keyProtocol}
 	}
 	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		if l := k.current(); l.cert.Leaf != nil && request.SupportsCertificate(&l.cert) == nil {

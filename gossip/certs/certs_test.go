@@ -98,6 +98,9 @@ func say(addr string, c *tls.Config) (string, error) {
 func TestListeners(t *testing.T) {
 	ours, other := authority(t), authority(t)
 	node := open(t, ours, "127.0.0.1")
+	stranger := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return &open(t, other, "127.0.0.1").now.cert, nil
+	}
 	for _, c := range []struct {
 		listener     Listener
 		client       *tls.Config // nil: plain
@@ -115,7 +118,7 @@ func TestListeners(t *testing.T) {
 		{Listener{Config: node.ForClients(true)}, open(t, ours, "").To("127.0.0.1"), "", "certificate required", "didn't provide a certificate"},
 		{Listener{Config: node.ForNodes()}, open(t, ours, "127.0.0.1").To("127.0.0.1"), "hello", "", ""},
 		{Listener{Config: node.ForNodes()}, open(t, ours, "ann").To("127.0.0.1"), "", "bad certificate", ErrNoNode.Error()},
-		{Listener{Config: node.ForNodes()}, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{open(t, other, "127.0.0.1").now.cert}}, "", "unknown certificate authority", "unknown authority"},
+		{Listener{Config: node.ForNodes()}, &tls.Config{InsecureSkipVerify: true, GetClientCertificate: stranger}, "", "unknown certificate authority", "unknown authority"},
 	} {
 		addr, refused := echo(t, &c.listener)
 		answer, err := say(addr, c.client)

@@ -47,6 +47,6 @@ func (k *Keeper) InUse() (own, authority *x509.Certificate) {
 func (k *Keeper) warnOfExpiry() {
 	if leaf := k.now.cert.Leaf; leaf != nil && !k.warned && ExpiresSoon(leaf.NotBefore, leaf.NotAfter) {
 		k.warned = true
-		k.logger.Warn("the certificate expires soon, or has expired", "file", k.files.Cert, "end", leaf.NotAfter)
+		k.logger.Warn("the certificate expires soon, or has expired", "file", k.files.name(), "end", leaf.NotAfter)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -143,14 +144,32 @@ func (c *Conn) CloseWrite() error {
 // Encrypted reports whether it is TLS.
 func (c *Conn) Encrypted() bool { return c.in.Load() != nil }
 
-// ClientName is the common name of the certificate that a Listener has checked of a connection's client; "": it showed none, or a node's.
-func ClientName(nc net.Conn) string {
+// Client is what a client's verified certificate says. The zero value stands for no certificate, or a node's.
+type Client struct {
+	Name      string // the common name
+	OwnCA     bool   // its CA is from nodedb cert, and so signs only for this cluster
+	Superuser bool   // the client has the key of that CA
+}
+
+// ClientOf returns the client of a Listener's connection.
+func ClientOf(nc net.Conn) Client {
 	c, ok := nc.(*Conn)
 	if !ok || !c.Encrypted() {
-		return ""
+		return Client{}
 	}
-	if s := c.in.Load().ConnectionState(); len(s.VerifiedChains) > 0 && !hasUsage(s.PeerCertificates[0], x509.ExtKeyUsageServerAuth) {
-		return s.PeerCertificates[0].Subject.CommonName
+	return clientOf(c.in.Load().ConnectionState().VerifiedChains)
+}
+
+func clientOf(verified [][]*x509.Certificate) Client {
+	if len(verified) == 0 || hasUsage(verified[0][0], x509.ExtKeyUsageServerAuth) {
+		return Client{}
 	}
-	return ""
+	subject, own := verified[0][0].Subject, anyOwn(verified)
+	return Client{Name: subject.CommonName, OwnCA: own, Superuser: own && slices.Contains(subject.OrganizationalUnit, superuserUnit)}
+}
+
+// SharesCA reports whether the Keeper trusts a CA that is not from nodedb cert.
+func (k *Keeper) SharesCA() bool {
+	trusted := parseChain(decodeBlocks(certificateBlock, k.current().authoritiesPEM))
+	return slices.ContainsFunc(trusted, func(ca *x509.Certificate) bool { return !isOwn(ca) })
 }

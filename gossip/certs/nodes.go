@@ -13,6 +13,10 @@ import (
 // ErrNoNode is why a certificate of the cluster's CA can't act as a node.
 var ErrNoNode = errors.New("not a node certificate")
 
+// ErrUnnamed is why a certificate of a CA that others may use too can't act as a node without tls_node_names.
+var ErrUnnamed = errors.New("its CA is not from nodedb cert and may sign for others too, so it admits only the nodes " +
+	"that are named: set tls_node_names to the names in the nodes' certificates")
+
 // commonName begins a pattern for the subject's common name. Other patterns match only subject alternative names,
 // because a CA that restricts those may sign any common name.
 const commonName = "CN="
@@ -50,8 +54,8 @@ func namesOf(c *x509.Certificate) []string {
 	return names
 }
 
-// admit checks the usages and names of a certificate, but not who signed it.
-func (n nodeNames) admit(c *x509.Certificate) error {
+// checkUsages checks that a certificate is for both ends of a connection.
+func (n nodeNames) checkUsages(c *x509.Certificate) error {
 	switch unrestricted := len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0; {
 	case unrestricted && len(n) == 0:
 		return fmt.Errorf("%w: it has no extended key usage, so nothing tells it from a client certificate; "+
@@ -63,11 +67,6 @@ func (n nodeNames) admit(c *x509.Certificate) error {
 	case !hasUsage(c, x509.ExtKeyUsageClientAuth) && !hasUsage(c, x509.ExtKeyUsageAny):
 		return fmt.Errorf("%w: it is valid only for servers, and a node is also a client of other nodes; "+
 			"issue it with the extended key usages serverAuth and clientAuth", ErrNoNode)
-	}
-	names := namesOf(c)
-	matches := func(pattern *regexp.Regexp) bool { return slices.ContainsFunc(names, pattern.MatchString) }
-	if len(n) > 0 && !slices.ContainsFunc(n, matches) {
-		return fmt.Errorf("%w: tls_node_names allows none of its names %q", ErrNoNode, names)
 	}
 	return nil
 }
@@ -82,13 +81,30 @@ func (l *loaded) verifyNode(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return ErrNoNode
 	}
-	if err := l.names.admit(chain[0]); err != nil {
+	if err := l.names.checkUsages(chain[0]); err != nil {
 		return err
 	}
-	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if _, err := chain[0].Verify(l.verifyOptions(chain, usage)); err != nil { // of several, one would be enough
+	return l.verifyNamed(chain, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+}
+
+// verifyNamed checks that a certificate is valid for all usages, and is either named or from a CA of nodedb cert.
+func (l *loaded) verifyNamed(chain []*x509.Certificate, usages ...x509.ExtKeyUsage) error {
+	names := namesOf(chain[0])
+	matches := func(pattern *regexp.Regexp) bool { return slices.ContainsFunc(names, pattern.MatchString) }
+	named := slices.ContainsFunc(l.names, matches)
+	if len(l.names) > 0 && !named {
+		return fmt.Errorf("%w: tls_node_names allows none of its names %q", ErrNoNode, names)
+	}
+	own := true
+	for _, usage := range usages { // Verify would be content with one of several
+		chains, err := chain[0].Verify(l.verifyOptions(chain, usage))
+		if err != nil {
 			return fmt.Errorf("verifying it against tls_ca: %w", err)
 		}
+		own = own && anyOwn(chains)
+	}
+	if !named && !own {
+		return fmt.Errorf("%w, such as %q", ErrUnnamed, names)
 	}
 	return nil
 }

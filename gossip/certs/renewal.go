@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ func (k *Keeper) ActAsNode() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.node = true
+	k.unnamed = errors.Is(k.now.verifyNode(k.now.chain), ErrUnnamed)
 	err := k.check(k.now)
 	if err != nil && k.now.tolerated() {
 		k.logger.Warn("other nodes will not accept this node's certificate", "why", err)
@@ -20,6 +22,18 @@ func (k *Keeper) ActAsNode() error {
 	}
 	return err
 }
+
+// Unnamed returns ErrUnnamed if the node can only be alone, because it would admit no other node of its CA.
+func (k *Keeper) Unnamed() error {
+	l := k.current()
+	if err := l.verifyNode(l.chain); errors.Is(err, ErrUnnamed) {
+		return fmt.Errorf("cannot use the certificate %s between nodes: %w", k.files.name(), err)
+	}
+	return nil
+}
+
+// name returns the file that messages about the certificate name.
+func (f Files) name() string { return cmp.Or(f.CAKey, f.Cert) }
 
 // tolerated reports whether a node starts with these files even if they fail the check, as older releases did. A single
 // node doesn't need its certificate for other nodes.
@@ -34,10 +48,12 @@ func (k *Keeper) check(l *loaded) (err error) {
 	case now.Before(leaf.NotBefore):
 		err = fmt.Errorf("it is not valid before %s", leaf.NotBefore.UTC().Format(time.RFC3339))
 	case k.node:
-		err = l.verifyNode(l.chain)
+		if err = l.verifyNode(l.chain); k.unnamed && errors.Is(err, ErrUnnamed) {
+			err = nil
+		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot use the certificate %s: %w", k.files.Cert, err)
+		return fmt.Errorf("cannot use the certificate %s: %w", k.files.name(), err)
 	}
 	return nil
 }
@@ -50,6 +66,7 @@ func (k *Keeper) current() *loaded {
 		return k.now
 	}
 	k.looked = time.Now()
+	k.reissue()
 	err := k.renew()
 	// An error of x509 may contain the current time, so it is the files that tell a new refusal from the last one.
 	if err != nil && (k.refusal == nil || !k.read.equal(k.refused)) {
@@ -70,10 +87,14 @@ func (k *Keeper) renew() (err error) {
 	if err != nil {
 		return err
 	}
+	if k.files.CAKey != "" && k.node && k.check(k.now) == nil && k.now.verifyNode(fresh.chain) != nil {
+		return fmt.Errorf("nodes that still have the previous %s would refuse this one: change the CA with nodedb cert rotate, "+
+			"and give all nodes that file before the one of --finish", k.files.CAKey)
+	}
 	dropsSecret := len(k.now.file.secrets) > 0 && len(fresh.file.secrets) == 0 && !k.settled
 	if dropsSecret && k.node {
 		return fmt.Errorf("%s: %w; it will once the upgrade is finished and all nodes have internode_encryption: all",
-			k.files.Key, ErrNoSecret)
+			cmp.Or(k.files.CAKey, k.files.Key), ErrNoSecret)
 	}
 	if err := k.check(fresh); err != nil {
 		if startsAnyway := !k.node || fresh.tolerated(); !startsAnyway || k.check(k.now) == nil {
@@ -85,7 +106,7 @@ func (k *Keeper) renew() (err error) {
 			"and new ones work only on this node until all nodes have internode_encryption: all")
 	}
 	k.now, k.warned = fresh, false
-	k.logger.Info("a new certificate is in use", "file", k.files.Cert)
+	k.logger.Info("a new certificate is in use", "file", k.files.name())
 	return nil
 }
 
@@ -102,16 +123,21 @@ func (k *Keeper) Problem() error {
 
 // contents are those of the files of the CAs, the certificate and the key. They are compared, and not the files' sizes
 // and times, which a renewal may leave as they were.
-type contents struct{ ca, cert, key []byte }
+type contents struct{ ca, cert, key, caKey []byte }
 
 func (c contents) equal(other contents) bool {
-	return slices.EqualFunc([][]byte{c.ca, c.cert, c.key}, [][]byte{other.ca, other.cert, other.key}, bytes.Equal)
+	return slices.EqualFunc([][]byte{c.ca, c.cert, c.key, c.caKey}, [][]byte{other.ca, other.cert, other.key, other.caKey}, bytes.Equal)
 }
 
 func readFiles(f Files) (c contents, err error) {
 	if f.CA != "" {
 		if c.ca, err = read(f.CA); err != nil {
 			return c, fmt.Errorf("the CA certificates: %w", err)
+		}
+	}
+	if f.CAKey != "" {
+		if c.caKey, err = readCAKey(f.CAKey); err != nil {
+			return c, fmt.Errorf("the CA key: %w", err)
 		}
 	}
 	if f.Cert == "" && f.Key == "" {

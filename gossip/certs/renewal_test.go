@@ -171,7 +171,7 @@ func TestWhoMayActAsANode(t *testing.T) {
 		cert        *issued
 		names, want string
 	}{
-		"both usages":        {ca.leaf(), "", ""},
+		"both usages":        {ca.leaf(), "*.db.example", ""},
 		"a server":           {ca.leaf(usages(x509.ExtKeyUsageServerAuth)), "*.db.example", "only for servers"},
 		"a client":           {ca.leaf(usages(x509.ExtKeyUsageClientAuth)), "*.db.example", "a client certificate"},
 		"no usage":           {ca.leaf(usages()), "", "no extended key usage"},
@@ -251,7 +251,7 @@ func TestPacketsWaitForASecret(t *testing.T) {
 func TestConnectionsOutliveTheirCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root := newRoot("root")
-		server, client := keeperOf(t, root.pem(), root.leaf()), keeperOf(t, root.pem(), root.leaf())
+		server, client := keeperOf(t, root.pem(), root.leaf(), "CN=db"), keeperOf(t, root.pem(), root.leaf(), "CN=db")
 		command, forClients, forNodes := client.To("n1.db.example"), server.ForClients(true), server.ForNodes()
 		for range 3 {
 			err := errors.Join(errors.Join(handshake(command, forClients)), errors.Join(handshake(client.toNode("x"), forNodes)))

@@ -4,7 +4,6 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
-	"encoding/pem"
 	"errors"
 	"slices"
 )
@@ -46,18 +45,6 @@ func newKeyring(secrets [][]byte) (keyring, error) {
 		r.seals = append(r.seals, seal)
 	}
 	return r, nil
-}
-
-func secretsOf(text []byte) (secrets [][]byte) {
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			return secrets
-		}
-		if block.Type == secretBlock {
-			secrets = append(secrets, block.Bytes)
-		}
-	}
 }
 
 // UseClusterSecrets passes the secrets that the cluster stores. If there are any, they replace those of the key file.
