@@ -52,11 +52,28 @@ type ClientOptions struct {
 var ambient struct {
 	user, password string
 	tls            *tls.Config
+	insecure       bool
 }
 
 // ConnectAs says who ClientOptions without a User log in as, and by which TLS those connect that have none. It is for programs that connect as one person: called once, before the first Dial.
 func ConnectAs(user, password string, t *tls.Config) {
 	ambient.user, ambient.password, ambient.tls = user, password, t
+}
+
+// AllowInsecure says whether this process may send a password to another machine without TLS. It is called before the
+// first Dial.
+func AllowInsecure(allowed bool) { ambient.insecure = allowed }
+
+// ErrPlainPassword is why a password was not sent.
+var ErrPlainPassword = errors.New("the server requires a password but does not use TLS, so the password was not sent: " +
+	"turn on TLS, or pass --allow-insecure to send it in clear text")
+
+// CheckPlainPassword returns ErrPlainPassword unless a password may be sent to a peer without TLS.
+func CheckPlainPassword(peer net.Addr) error {
+	if tcp, ok := peer.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() && !ambient.insecure {
+		return ErrPlainPassword
+	}
+	return nil
 }
 
 func (o ClientOptions) withDefaults() ClientOptions {

@@ -67,6 +67,11 @@ func (c *Client) authenticate(answer Response) error {
 	if c.o.User == "" {
 		return Errorf(CodeCredentials, "the server requires a user and password (%s)", method)
 	}
+	if c.o.TLS == nil {
+		if err := CheckPlainPassword(c.conn.RemoteAddr()); err != nil {
+			return Errorf(CodeCredentials, "%v", err)
+		}
+	}
 	answer, err := c.exchange(&AuthResponse{Token: []byte("\x00" + c.o.User + "\x00" + c.o.Password)})
 	if err != nil {
 		return loginError{err}

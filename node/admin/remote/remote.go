@@ -1,5 +1,5 @@
 // Package remote is the client of a node's HTTP API, for commands and backups. It may import query/client/credentials,
-// query/server/httpapi and node/config. Start reading at Node.
+// query/server/httpapi, query/wire and node/config. Start reading at Node.
 package remote
 
 import (
@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/query/client/credentials"
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 const (
@@ -84,13 +85,10 @@ func (n Node) Open(ctx context.Context, method, path string, body []byte) (io.Re
 		return nil, err
 	}
 	r.Header.Set("User-Agent", ringstatus.ToolAgent)
-	if n.me.TLS != nil {
-		r.URL.Scheme = "https"
+	answer, err := n.me.Send(n.client, r)
+	if errors.Is(err, wire.ErrPlainPassword) {
+		return nil, &Refusal{Host: n.Host, Detail: err.Error(), Status: http.StatusUnauthorized}
 	}
-	if n.me.User != "" {
-		r.SetBasicAuth(n.me.User, n.me.Password)
-	}
-	answer, err := n.client.Do(r)
 	if err != nil {
 		return nil, fmt.Errorf("no node answers at %s: %w", addr, errors.Unwrap(err))
 	}

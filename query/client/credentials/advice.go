@@ -27,18 +27,18 @@ func Advice(err error, usesTLS bool) string {
 		}
 	case says("--tls-"), says("--source-"), says("--sink-tls-"):
 	case noLogin:
-		return "; log in with --user NAME, or set NODEDB_USERNAME and NODEDB_PASSWORD"
+		return "; log in with --user NAME or --ca-key FILE, or set NODEDB_USERNAME and NODEDB_PASSWORD"
 	case untrusted:
-		return "; pass the cluster's CA certificate with --tls-ca FILE"
+		return "; pass the cluster's CA certificate with --tls-ca FILE, or its current CA key with --ca-key FILE"
 	case says("x509: certificate is valid for"), says("doesn't contain any IP SANs"):
 		return "; if the nodes' certificates lack their addresses, pass their names with --tls-node-names"
 	case says("certificate required"), says("bad certificate"), says("unknown certificate authority"):
 		return "; the node requires a client certificate from its cluster's CA: pass --tls-cert FILE and --tls-key FILE " +
 			"(nodedb cert client creates them)"
 	case usesTLS && plain:
-		return "; the node does not use TLS: leave out --tls-ca"
+		return "; the node does not use TLS: leave out --tls-ca, or pass --ca-key '' to ignore a CA key"
 	case says("wants TLS"):
-		return "; pass --tls-ca FILE"
+		return "; pass --ca-key FILE or --tls-ca FILE"
 	}
 	return ""
 }

@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +20,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 	"github.com/nodedb/nodedb/vnodes/base/tty"
 )
@@ -156,18 +159,47 @@ func read(path string) (map[string]string, error) {
 // Me is who a command's person is to the nodes.
 type Me struct {
 	Account
-	TLS       *tls.Config // nil: without
-	NodeNames []string    // that the nodes' certificates have in place of their addresses
+	TLS *tls.Config // nil: without
 }
 
 // Do sends a request to a node's HTTP port.
 func (me *Me) Do(r *http.Request) (*http.Response, error) {
-	if me.User != "" {
+	return me.Send(&http.Client{Transport: &http.Transport{TLSClientConfig: me.TLS, DisableKeepAlives: true}}, r)
+}
+
+// Send is Do through a client that has me's TLS.
+func (me *Me) Send(client *http.Client, r *http.Request) (_ *http.Response, err error) {
+	login := me.User != ""
+	if me.TLS != nil {
+		r.URL.Scheme = "https"
+	} else if login {
+		if login, err = wantsPlainPassword(client, r); err != nil {
+			return nil, err
+		}
+	}
+	if login {
 		r.SetBasicAuth(me.User, me.Password)
 	}
-	if me.TLS == nil {
-		return http.DefaultClient.Do(r)
+	return client.Do(r)
+}
+
+// wantsPlainPassword asks the server of a request whether it requires a login without TLS. A node that requires TLS, or
+// no login, doesn't. It is an error if the password would leave this machine, unless the user has allowed that.
+func wantsPlainPassword(client *http.Client, r *http.Request) (bool, error) {
+	var peer net.Addr
+	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { peer = info.Conn.RemoteAddr() },
+	})
+	question, err := http.NewRequestWithContext(ctx, http.MethodHead, "http://"+r.URL.Host+"/v1/token", nil)
+	if err != nil {
+		return false, err
 	}
-	r.URL.Scheme = "https"
-	return (&http.Client{Transport: &http.Transport{TLSClientConfig: me.TLS}}).Do(r)
+	answer, err := client.Do(question)
+	if err != nil {
+		return false, err
+	}
+	if err := answer.Body.Close(); err != nil || answer.StatusCode != http.StatusUnauthorized {
+		return false, err
+	}
+	return true, wire.CheckPlainPassword(peer)
 }

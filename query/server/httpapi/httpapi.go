@@ -82,6 +82,8 @@ type Options struct {
 	// Bearer gives a token's login, and Certified that of a connection, or nil; nil: there are none.
 	Bearer    func(from, token string) (*query.Login, error)
 	Certified func(net.Conn) *query.Login
+	// RequireTLS, if not empty, is the answer to a request without TLS. Only /livez and /readyz are served then.
+	RequireTLS string
 	// Administered hears of the requests that only administrators may make, also of refused ones; nil: nobody does.
 	Administered func(client, role, request string, refused error)
 	// Loader loads uploads; nil: their route is left out.
@@ -255,7 +257,7 @@ func (s *Server) Handler() http.Handler {
 		refuse(w, problemf(http.StatusNotFound, wire.CodeProtocol, "no such route: %s; /openapi.json lists the routes", r.URL.Path))
 	})
 	admitted := s.named(s.authenticated(s.scheduled(keyChecked(mux))))
-	return withCORS(s.opts.Origins, s.measured(s.recovered(s.accounted(admitted))))
+	return s.encrypted(withCORS(s.opts.Origins, s.measured(s.recovered(s.accounted(admitted)))))
 }
 
 // Health is what /livez and /readyz answer.
