@@ -1,4 +1,5 @@
-# docker build -t nodedb . && docker run -p 9042:9042 -p 8181:8181 -v nodedb:/data nodedb
+# docker build -t nodedb . && docker run -p 9042:9042 -p 8181:8181 -v nodedb:/data -e NODEDB_SECURE=true nodedb
+# Without NODEDB_SECURE, NODEDB_CA_KEY or NODEDB_ALLOW_INSECURE, the node refuses to start.
 # docs/operating/containers.md explains the image.
 FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETARCH

@@ -1,5 +1,6 @@
-# Three nodes, from the image that the Dockerfile builds. They require no login until you add the Secret nodedb-env.
-# docs/operating/containers.md explains that, and scaling.
+# Three nodes, from the image that the Dockerfile builds. They wait for the Secret with the cluster's CA key:
+#   nodedb cert ca && kubectl create secret generic nodedb-tls --from-file=certs/ca.key
+# docs/operating/containers.md explains how to connect, and scaling.
 apiVersion: v1
 kind: Service
 metadata: {name: nodedb}
@@ -68,11 +69,12 @@ spec:
           imagePullPolicy: IfNotPresent
           env:
             - {name: NODEDB_DATA, value: /data/nodedb}
+            - {name: NODEDB_CA_KEY, value: /etc/nodedb/tls/ca.key}
+            - {name: NODEDB_TLS_SAN, value: nodedb-client}
             - {name: NODEDB_JOIN, value: "nodedb-0.nodedb,nodedb-1.nodedb,nodedb-2.nodedb"}
             - {name: NODEDB_ADVERTISE, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
           envFrom: [{secretRef: {name: nodedb-env, optional: true}}]
           ports: [{name: cql, containerPort: 9042}, {name: http, containerPort: 8181}]
-          # The probes run a command, so they work under TLS and with client certificates too.
           # A node that heals its store or waits for other nodes is live, however long that takes, but not ready.
           startupProbe: {exec: {command: [/nodedb, health, --live]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 900,
             terminationGracePeriodSeconds: 60}
@@ -90,7 +92,7 @@ spec:
             - {name: init, mountPath: /docker-entrypoint-initdb.d, readOnly: true}
       volumes:
         - {name: tmp, emptyDir: {}}
-        - {name: tls, secret: {secretName: nodedb-tls, optional: true, defaultMode: 0440}}
+        - {name: tls, secret: {secretName: nodedb-tls, defaultMode: 0440}}
         - {name: init, configMap: {name: nodedb-init, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: data}
