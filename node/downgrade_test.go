@@ -85,3 +85,15 @@ func TestAnOpenNodeCannotJoinAClusterWithLogins(t *testing.T) {
 	}
 	_ = second.Close(context.Background())
 }
+
+func TestAnExposedNodeRefusesBeforeItWritesAnything(t *testing.T) {
+	c := config.Default()
+	c.Listen, c.Data = "192.0.2.1", t.TempDir()
+	_, err := startInstance(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
+	if !errors.Is(err, config.ErrConfig) || !strings.Contains(err.Error(), "--ca-key") || !strings.Contains(err.Error(), "--allow-insecure") {
+		t.Error(err)
+	}
+	if written, err := os.ReadDir(c.Data); err != nil || len(written) > 0 {
+		t.Errorf("the data directory has %v: %v", written, err)
+	}
+}

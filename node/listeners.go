@@ -138,7 +138,7 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 		n.ended("CQL", native.ErrServerClosed, n.doors.native.Serve(n.security.ClientListener(n.files.GuardClients(cql), security.PlainCQL)))
 	})
 	n.jobs.Go(func() {
-		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.ClientListener(n.files.GuardHTTP(web, n.doors.connections.MakeRoom), security.PlainHTTP)))
+		n.ended("HTTP", http.ErrServerClosed, n.doors.http.Serve(n.security.WebListener(n.files.GuardHTTP(web, n.doors.connections.MakeRoom))))
 	})
 	return errors.Join(n.serveTLSPort(), n.servePostgres(ask), n.serveS3(), n.serveDynamoDB(life))
 }

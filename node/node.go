@@ -176,7 +176,13 @@ func (o Options) withDefaults() Options {
 
 // startInstance is Start.
 func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
+	simulated := o.Host.Transport != nil
 	o = o.withDefaults()
+	if !simulated {
+		if err := checkExposure(ctx, o); err != nil {
+			return nil, err
+		}
+	}
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
 	defer func() { err = dir.Advise(err) }()
 	if err := dir.CheckLimit(); err != nil {
@@ -193,6 +199,15 @@ func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
 		return nil, err
 	}
 	return newNode(o, dir).start(ctx)
+}
+
+// checkExposure refuses an unprotected node that other machines could reach, before anything is read or written.
+func checkExposure(ctx context.Context, o Options) error {
+	bind, err := network.Bind(ctx, o.Config, o.Host.Lookup)
+	if err != nil {
+		return err
+	}
+	return o.Config.CheckExposure(bind)
 }
 
 func newNode(o Options, dir *healing.Directory) *instance {
@@ -218,11 +233,12 @@ func (n *instance) start(ctx context.Context) (_ *instance, err error) {
 		return nil, err
 	}
 	recorded := false
+	checkNames := func() error { return n.security.CheckNodeNames(n.directory.Peers()) }
 	checkRecord := func() (err error) {
 		recorded, err = n.security.CheckRecord(n.engine)
 		return err
 	}
-	for _, step := range []func() error{n.openSecurity, n.reservePorts, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
+	for _, step := range []func() error{n.openSecurity, checkNames, n.reservePorts, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err
 		}

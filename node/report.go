@@ -58,6 +58,7 @@ func (n *instance) vitals() *doctor.Vitals {
 	v.Damage.OldStores = n.handover.Vitals()
 	v.OtherCluster = n.splits.problem()
 	v.SetCertificate(n.security.Certificate())
+	v.Trust = n.security.Trust()
 	v.Recheck = n.rechecker.Status()
 	snapshots, _ := n.snapshots.Shelf.List() // those that can be read
 	for _, s := range snapshots {

@@ -60,6 +60,7 @@ func (n *instance) newWeb(engine *query.Engine, authenticate security.Authentica
 		Ingest:       ingest.New(ingest.Options{Engine: engine, MaxSeries: n.Config.MaxActiveSeries, Now: n.Host.Wall, Metrics: n.metrics}),
 		Bearer:       n.security.Bearer(), Certified: n.security.Certified,
 		Administered: n.security.Administered,
+		RequireTLS:   n.security.PlainRefusal(),
 		Superuser: func(role string) bool {
 			a := n.cluster.Catalog().Roles.Access(role)
 			return a != nil && (a.Superuser || n.Config.Authorizer == "AllowAllAuthorizer")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/node/config"
+	"github.com/nodedb/nodedb/node/security"
 )
 
 // Scheduled is node.Options.Backup for nodedb's own binary. It runs the command as a process of its own, which yields to the node and can't take its memory.
@@ -49,9 +50,11 @@ func runScheduled(ctx context.Context, c *config.Config, flags ...string) (summa
 	args := append([]string{"backup", "--host", c.LocalHost(), "--http-port", fmt.Sprint(c.HTTPPort)}, flags...)
 	cmd := exec.CommandContext(ctx, self, append(args, "--", c.BackupPlace)...)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 5*time.Second
-	if c.ClientEncryption != "none" && c.TLSCA != "" {
-		cmd.Env = append(os.Environ(), "NODEDB_TLS_CA="+c.TLSCA, "NODEDB_TLS_CERT="+c.TLSCert, "NODEDB_TLS_KEY="+c.TLSKey,
-			"NODEDB_TLS_NODE_NAMES="+strings.Join(c.TLSNodeNames, ","))
+	cmd.Env = append(os.Environ(), fmt.Sprint("NODEDB_ALLOW_INSECURE=", c.AllowInsecure))
+	if c.ClientEncryption == "required" || c.ClientEncryption == "optional" && c.TLSCA+c.CAKey != "" {
+		f := security.CommandFiles(ctx, c)
+		cmd.Env = append(cmd.Env, "NODEDB_CA_KEY="+f.CAKey, "NODEDB_TLS_CA="+f.CA, "NODEDB_TLS_CERT="+f.Cert, "NODEDB_TLS_KEY="+f.Key,
+			"NODEDB_TLS_NODE_NAMES="+strings.Join(f.NodeNames, ","))
 	}
 	out, err := cmd.CombinedOutput()
 	summary = strings.Join(strings.Fields(progressLine.ReplaceAllString(string(out), "")), " ")

@@ -237,6 +237,9 @@ func quietFlag() cli.Flag {
 // ownNodes runs a subcommand that starts nodes of its own, and prints what it gave, with an error too: what was measured before it took its time. print is nil
 // where that is nothing.
 func ownNodes(c *cli.Context, run func(ctx context.Context, binary string, progress io.Writer) (result any, report func(io.Writer) error, err error)) error {
+	if err := ignoreCAKey(); err != nil {
+		return err
+	}
 	binary, err := os.Executable()
 	if err != nil {
 		return err

@@ -98,7 +98,7 @@ type mode struct {
 	unused  string // The flags' names are separated by spaces.
 }
 
-const loginFlags = "username password tls-ca tls-cert tls-key tls-node-names"
+const loginFlags = "ca-key username password tls-ca tls-cert tls-key tls-node-names"
 
 var modes = []mode{
 	modeWith("start", "ephemeral", "data"),

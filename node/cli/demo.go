@@ -33,6 +33,9 @@ func DemoCommand(flights fs.FS) *cli.Command {
 			if err := demo.CheckOptions(c.Int("nodes"), c.Int("datacenters"), c.Bool("batch")); err != nil {
 				return usage("%v", err)
 			}
+			if err := ignoreCAKey(); err != nil {
+				return err
+			}
 			binary, err := os.Executable()
 			if err != nil {
 				return err

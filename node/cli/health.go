@@ -14,7 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/nodedb/nodedb/node/config"
-	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
@@ -27,9 +26,9 @@ func HealthCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "health",
 		Usage: "check that the local node is ready, for container probes",
-		Description: `The exit status is 0 if the node is ready. The command reads the node's address and certificate from
-the node's own settings: the file in NODEDB_CONFIG or /etc/nodedb/nodedb.yaml, and NODEDB_
-variables. It needs no login.
+		Description: `The exit status is 0 if the node is ready. The command reads the node's address from the node's
+own settings: the file in NODEDB_CONFIG or /etc/nodedb/nodedb.yaml, and NODEDB_ variables. It
+needs no login and no certificate.
 
 Examples:
   nodedb health
@@ -49,22 +48,13 @@ Examples:
 	}
 }
 
-// probe requests a path of a host, or of the local node for "". It tries TLS if the node refuses plain HTTP, because the node may have got
-// that setting by a flag.
+// probe requests a path of a host, or of the local node for "". A node answers its probes without TLS.
 func probe(ctx context.Context, settings *config.Config, host, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	address := config.WithPort(cmp.Or(host, settings.LocalHost()), settings.HTTPPort)
-	// The server is not verified: the request holds no secret, and the certificate need not name the loopback address.
-	secure := &tls.Config{InsecureSkipVerify: true}
-	if certificate, err := readKeyPair(security.CertificateFiles(ctx, settings)); err == nil {
-		secure.Certificates = []tls.Certificate{certificate}
-	}
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	status, body, err := fetch(ctx, client, "http://"+address+path)
-	if status == http.StatusBadRequest {
-		status, body, err = fetch(ctx, client, "https://"+address+path)
-	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("no node answers at %s: %w", address, err)

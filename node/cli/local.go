@@ -8,15 +8,14 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes"
 )
 
@@ -26,34 +25,38 @@ const installedConfig = "/etc/nodedb/nodedb.yaml"
 // localSettings returns the settings of the node on this machine: those of NODEDB_CONFIG or of the installed file, and
 // of the environment.
 func localSettings() *config.Config {
+	settings, err := loadLocalSettings()
+	if err != nil {
+		stderr.Printf("nodedb: cannot read the local node's settings, so the default address is used: %v\n", err)
+	}
+	return settings
+}
+
+// loadLocalSettings returns the defaults with an error.
+func loadLocalSettings() (*config.Config, error) {
 	file := os.Getenv("NODEDB_CONFIG")
 	if _, err := os.Stat(installedConfig); file == "" && !errors.Is(err, fs.ErrNotExist) {
 		file = installedConfig
 	}
 	settings, err := config.Load(file, os.Environ(), nil)
 	if settings == nil { // otherwise only validation failed, and the node may have had flags for that
-		stderr.Printf("nodedb: cannot read the local node's settings, so the default address is used: %v\n", err)
-		return config.Default()
+		return config.Default(), err
 	}
-	return settings
+	return settings, nil
 }
 
 // localNode is localSettings for a command that connects to that node. If the node requires TLS and the user has set up
-// none, it also has the command trust the node's CA.
+// none, it also has the command use the node's files.
 func localNode() *config.Config {
 	settings := localSettings()
 	if me.TLS != nil || settings.ClientEncryption != "required" {
 		return settings
 	}
-	found := me
-	found.CA, found.Account.TLS = settings.TLSCA, true
-	if len(found.NodeNames) == 0 {
-		found.NodeNames = settings.TLSNodeNames
+	found, files := me, security.CommandFiles(context.Background(), settings)
+	if !isReadable(files.Key) { // the user may still log in by a password
+		files.Cert, files.Key = "", ""
 	}
-	if settings.MakesOwnCertificate() {
-		found.CA = filepath.Join(settings.Data, "tls", certs.AuthorityCert)
-	}
-	if err := openTLS(&found); err != nil {
+	if err := openTLS(&found, files); err != nil {
 		stderr.Printf("nodedb: the local node requires TLS, but its certificates cannot be read; trying without TLS: %v\n", err)
 		return settings
 	}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // statusTimeout is how long a command waits for the node asked: a little longer than a removal takes at most, which waits for others.
@@ -83,6 +85,9 @@ func sendToNode(ctx context.Context, c *cli.Context, method, host, path string, 
 func requestError(addr string, err error) error {
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // without the method and URL, which the user did not choose
+	}
+	if errors.Is(err, wire.ErrPlainPassword) {
+		return fmt.Errorf("%s: %w", addr, err)
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("cannot verify the certificate of %s: %w", addr, err)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -23,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/doctor"
 	"github.com/nodedb/nodedb/node/host/resources"
+	"github.com/nodedb/nodedb/node/security"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -37,7 +37,7 @@ const (
 
 // commonSettings are the settings that --help lists, in this order.
 var commonSettings = []string{
-	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "secure",
+	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "ca_key", "secure", "allow_insecure",
 	"native_transport_port", "http_port", "postgres_port",
 }
 
@@ -46,7 +46,7 @@ var valueNames = map[string]string{
 	"data": "DIR", "init_scripts": "DIR", "listen": "ADDRESS", "replace": "ADDRESS", "weight": "NUMBER",
 	"advertise": "ADDRESS", "advertise_client": "ADDRESS", "advertise_http": "ADDRESS",
 	"cluster_name": "NAME", "datacenter": "NAME", "rack": "NAME", "otlp_endpoint": "URL",
-	"audit_log": "FILE", "tls_cert": "FILE", "tls_key": "FILE", "tls_ca": "FILE", "encryption_key_file": "FILE",
+	"ca_key": "FILE", "audit_log": "FILE", "tls_cert": "FILE", "tls_key": "FILE", "tls_ca": "FILE", "encryption_key_file": "FILE",
 }
 
 // StartCommand is `nodedb start`.
@@ -60,6 +60,9 @@ its cluster, and uses --join only to find members whose address has changed. If 
 clusters, the one without keyspaces or roles gives way, and its nodes join the other. If both have
 some, a single node with a new --join refuses to start.
 
+On an address that other machines can reach, a node starts only with logins and TLS (--ca-key or
+--secure), or with --allow-insecure.
+
 Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
 the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
 file. Write a SIZE as 64MiB, a DURATION as 10s, a LIST with commas, and a BOOLEAN as true or false.
@@ -68,6 +71,7 @@ The values of a repeated LIST flag add up.
 Examples:
   nodedb start --data d1
   nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1
+  nodedb start --listen 10.0.0.1 --join 10.0.0.1,10.0.0.2,10.0.0.3 --ca-key certs/ca.key
   nodedb start --config /etc/nodedb/nodedb.yaml`,
 		Flags:  startFlags(),
 		Action: start,
@@ -263,7 +267,7 @@ func welcome(c *config.Config) string {
 	if c.ClientEncryption != "none" {
 		scheme = "https"
 	}
-	if c.Authenticator != "AllowAllAuthenticator" {
+	if c.Authenticator != "AllowAllAuthenticator" && (c.CAKey == "" || c.ClientEncryption == "none") {
 		login = " -u ROLE"
 	}
 	return fmt.Sprintf("\nThe console is at %s://%s/\nTo run statements, open another terminal and run: nodedb shell %s%s\n"+
@@ -272,23 +276,38 @@ func welcome(c *config.Config) string {
 
 // shellArguments returns the arguments with which nodedb shell reaches a node from its own machine.
 func shellArguments(c *config.Config) string {
-	to, ca := c.LocalHost(), c.TLSCA
+	to := c.LocalHost()
 	if port := c.NativeTransportPort; port != config.Default().NativeTransportPort && port != 0 {
 		to += " --port " + strconv.Itoa(port)
 	}
-	if c.MakesOwnCertificate() {
-		ca = filepath.Join(c.Data, "tls", certs.AuthorityCert)
+	if c.ClientEncryption == "none" {
+		return to
 	}
-	if c.ClientEncryption != "none" && ca != "" {
-		to += " --tls-ca " + strconv.Quote(ca)
+	f := security.CommandFiles(context.Background(), c)
+	if own := certs.ReadCertificate(f.Cert); !c.RequireClientAuth && own != nil && own.VerifyHostname(c.LocalHost()) == nil {
+		f.Cert, f.Key = "", ""
+	}
+	for _, flag := range [][2]string{
+		{"ca-key", f.CAKey}, {"tls-ca", f.CA}, {"tls-cert", f.Cert}, {"tls-key", f.Key}, {"tls-node-names", strings.Join(f.NodeNames, ",")},
+	} {
+		if flag[1] != "" {
+			to += " --" + flag[0] + " " + strconv.Quote(flag[1])
+		}
 	}
 	return to
 }
 
-// showAdministrator tells who started the node, and no log, how to log in.
+// showAdministrator tells who started the node, and no log, how to log in. Whoever has given the node its CA key needs
+// no password, so none gets into the journal.
 func showAdministrator(c *config.Config, name, password string) {
-	to := shellArguments(c)
-	stdout.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s -e \"ALTER ROLE %s WITH PASSWORD = '…'\"\n\n", name, password, to, name, name)
+	to, change := shellArguments(c), fmt.Sprintf(`-e "ALTER ROLE %s WITH PASSWORD = '…'"`, name)
+	if c.CAKey != "" && c.ClientEncryption != "none" {
+		stdout.Printf("\nThe first administrator is %s. The CA key logs in as that role.\nTo give it a password: nodedb shell %s %s\n\n",
+			name, to, change)
+		return
+	}
+	stdout.Printf("\nThe first administrator is %s, the password %s\nThe password is shown only once. To change it: nodedb shell %s -u %s %s\n\n",
+		name, password, to, name, change)
 }
 
 func newLogger(cfg *config.Config) (*slog.Logger, *slog.LevelVar) {

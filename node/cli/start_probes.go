@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/tls"
 	"log/slog"
 	"net"
 	"net/http"
@@ -73,8 +72,10 @@ func (p *probeServer) open(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	if certificate, err := readKeyPair(security.CertificateFiles(ctx, p.settings)); err == nil {
-		l = &certs.Listener{Listener: l, Plain: true, Config: &tls.Config{Certificates: []tls.Certificate{certificate}}}
+	if files := security.NodeFiles(ctx, p.settings); files.Cert+files.CAKey != "" {
+		if keeper, err := certs.Open(files, slog.New(slog.DiscardHandler)); err == nil {
+			l = &certs.Listener{Listener: l, Plain: true, Config: keeper.ForClients(false)}
+		}
 	}
 	server := &http.Server{
 		Handler: httpapi.Starting(p.settings.Origins()), ReadTimeout: healthTimeout, WriteTimeout: healthTimeout,

@@ -93,10 +93,11 @@ type Config struct {
 
 	InitScripts string `key:"init_scripts" default:"" topic:"Cluster" help:"directory whose *.cql files run once, when a new cluster starts"`
 
-	// Secure sets the next two settings and both kinds of encryption, in the source (file, variables or flags) that names it.
-	Secure bool `key:"secure" default:"false" topic:"Security" help:"enable authentication, authorization and TLS; without tls_cert, certificates are created in DATA/tls"`
-	// AllowInsecure is needed for one start: the node then records its new settings.
-	AllowInsecure bool `key:"allow_insecure" default:"false" help:"allow one start with authentication, authorization or TLS turned off after this node or its cluster had them on"`
+	// CAKey changes the defaults as Secure does, so every source can make an exception.
+	CAKey string `key:"ca_key" default:"" topic:"Security" help:"secure the node with this file from nodedb cert ca, the same on all nodes: it enables authentication, authorization and TLS, and the node issues and renews its own certificate"`
+	// Secure sets authenticator, authorizer and both kinds of encryption, in the source (file, variables or flags) that names it.
+	Secure        bool `key:"secure" default:"false" help:"enable authentication, authorization and TLS, with tls_cert; without it, a single node creates its CA key in DATA/tls"`
+	AllowInsecure bool `key:"allow_insecure" default:"false" help:"run without logins or TLS although other machines can connect, or although this node or its cluster had them"`
 
 	// Authenticator and Authorizer have Cassandra's names. Without both, whoever reaches the ports may do everything.
 	Authenticator string `key:"authenticator" default:"AllowAllAuthenticator" one:"AllowAllAuthenticator PasswordAuthenticator" help:"how clients are authenticated; PasswordAuthenticator requires a role name and a password"`
@@ -113,13 +114,16 @@ type Config struct {
 	TLSKey  string `key:"tls_key" default:"" help:"PEM file with the private key of tls_cert"`
 	TLSCA   string `key:"tls_ca" default:"" help:"PEM file with the CA certificates that verify other nodes and client certificates"`
 
-	TLSNodeNames []string `key:"tls_node_names" default:"" help:"names of the certificates that may act as nodes: DNS names, IP addresses, URIs or CN=NAME, with * as a wildcard; if empty, all of tls_ca that are valid for both servers and clients"`
+	TLSNodeNames []string `key:"tls_node_names" default:"" help:"names of the certificates that may act as nodes: DNS names, IP addresses, URIs or CN=NAME, with * as a wildcard; a cluster requires it unless its CA is from nodedb cert"`
+	TLSSAN       []string `key:"tls_san" default:"" help:"further host names and addresses for the certificate that the node issues itself, such as a load balancer's"`
 
 	ClusterSecretGeneration int `key:"cluster_secret_generation" default:"0" live:"yes" help:"raise it on any node to replace the cluster's secret, which ends all tokens and access keys"`
 
 	// ClientEncryption is that of CQL and HTTP. With optional one port takes both, so that clients can change one after the other.
 	ClientEncryption  string `key:"client_encryption" default:"none" one:"none optional required" help:"TLS for clients; optional accepts connections with and without TLS on the same port"`
 	RequireClientAuth bool   `key:"require_client_auth" default:"false" help:"require clients to present a certificate signed by tls_ca (mutual TLS)"`
+
+	CertificateRoleNames []string `key:"certificate_role_names" default:"" help:"the only roles that may log in by certificate; certificate_roles requires it unless the CA is from nodedb cert"`
 
 	CertificateRoles       bool   `key:"certificate_roles" default:"false" help:"log a client in without a password, as the role named by its certificate's common name"`
 	NativeTransportPortSSL int    `key:"native_transport_port_ssl" default:"0" help:"second CQL port that accepts only TLS, such as 9142; 0 disables it"`
@@ -443,8 +447,12 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) validateTLS() error {
-	if c.MakesOwnCertificate() {
+	if c.CAKey != "" && c.TLSCert+c.TLSKey != "" {
+		return fmt.Errorf("%w: ca_key excludes tls_cert and tls_key, because the node issues its own certificate; remove one or the other", ErrConfig)
+	}
+	if c.CAKey != "" || c.MakesOwnCertificate() {
 		withKeys := *c
+		withKeys.CAKey, withKeys.TLSSAN = "", nil
 		withKeys.TLSCert, withKeys.TLSKey, withKeys.TLSCA = "own", "own", "own"
 		return withKeys.validateTLS()
 	}
@@ -452,13 +460,17 @@ func (c *Config) validateTLS() error {
 	case (c.TLSCert == "") != (c.TLSKey == ""):
 		return fmt.Errorf("%w: only one of tls_cert and tls_key is set; set both or neither", ErrConfig)
 	case c.ClientEncryption != "none" && c.TLSCert == "":
-		return fmt.Errorf("%w: client_encryption: %s requires tls_cert and tls_key; create them with nodedb cert", ErrConfig, c.ClientEncryption)
+		return fmt.Errorf("%w: client_encryption: %s requires ca_key, or tls_cert and tls_key; create them with nodedb cert", ErrConfig, c.ClientEncryption)
 	case c.InternodeEncryption != "none" && (c.TLSCert == "" || c.TLSCA == ""):
-		return fmt.Errorf("%w: internode_encryption: %s requires tls_cert, tls_key and tls_ca; create them with nodedb cert", ErrConfig, c.InternodeEncryption)
+		return fmt.Errorf("%w: internode_encryption: %s requires ca_key, or tls_cert, tls_key and tls_ca; create them with nodedb cert", ErrConfig, c.InternodeEncryption)
 	case len(c.TLSNodeNames) > 0 && c.InternodeEncryption == "none":
 		return fmt.Errorf("%w: tls_node_names requires internode_encryption", ErrConfig)
 	case c.ClusterSecretGeneration < 0 || c.ClusterSecretGeneration > 0 && c.InternodeEncryption != "all":
 		return fmt.Errorf("%w: cluster_secret_generation must not be negative, and requires internode_encryption: all", ErrConfig)
+	case len(c.TLSSAN) > 0:
+		return fmt.Errorf("%w: tls_san requires ca_key; the names of tls_cert are in that file", ErrConfig)
+	case len(c.CertificateRoleNames) > 0 && !c.CertificateRoles:
+		return fmt.Errorf("%w: certificate_role_names requires certificate_roles: true", ErrConfig)
 	case c.CertificateRoles && !c.RequireClientAuth:
 		return fmt.Errorf("%w: certificate_roles requires require_client_auth: true", ErrConfig)
 	case c.NativeTransportPortSSL < 0 || c.NativeTransportPortSSL > 65535 || c.NativeTransportPortSSL != 0 && c.TLSCert == "":

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -30,23 +29,29 @@ func Load(file string, environ []string, flags map[string]string) (*Config, erro
 		func(c *Config) error { return c.readEnvironment(environ) },
 		func(c *Config) error { return c.readFlags(flags) },
 	}
-	plain, secure := Default(), Default()
+	named := Default() // only says whether the node is secure
+	for _, read := range sources {
+		if err := read(named); err != nil {
+			return nil, err
+		}
+	}
+	c := Default()
+	if named.CAKey != "" {
+		c.applySecure()
+	}
 	for _, read := range sources {
 		alone := Default()
 		if err := read(alone); err != nil {
 			return nil, err
 		}
-		if alone.Secure { // it overrides earlier sources, but not the source that names it
-			secure.applySecure()
+		if alone.Secure && named.Secure { // it overrides earlier sources, but not the source that names it
+			c.applySecure()
 		}
-		if err := cmp.Or(read(plain), read(secure)); err != nil {
+		if err := read(c); err != nil {
 			return nil, err
 		}
 	}
-	if secure.Secure {
-		return secure, secure.Validate()
-	}
-	return plain, plain.Validate()
+	return c, c.Validate()
 }
 
 func (c *Config) readFlags(flags map[string]string) error {

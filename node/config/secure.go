@@ -2,7 +2,10 @@ package config
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/nodedb/nodedb/vnodes/base/spelling"
 )
@@ -11,7 +14,7 @@ import (
 var securitySettings = []string{
 	"secure", "authenticator", "authorizer", "client_encryption", "internode_encryption", "require_client_auth",
 	"certificate_roles", "tls_cert", "tls_key", "tls_ca", "encryption_key_file", "encryption_key_command", "audit_log",
-	"tls_node_names", "http_allowed_hosts", "backup_destination",
+	"tls_node_names", "http_allowed_hosts", "backup_destination", "ca_key", "certificate_role_names",
 }
 
 // applySecure sets what `secure: true` stands for.
@@ -20,8 +23,30 @@ func (c *Config) applySecure() {
 	c.ClientEncryption, c.InternodeEncryption = "required", "all"
 }
 
-// MakesOwnCertificate reports whether the node creates its certificate, in DATA/tls, when it starts.
-func (c *Config) MakesOwnCertificate() bool { return c.Secure && c.TLSCert == "" && c.TLSKey == "" }
+// MakesOwnCertificate reports whether the node is secure without naming a file, and so uses those in DATA/tls.
+func (c *Config) MakesOwnCertificate() bool { return c.Secure && c.TLSCert+c.TLSKey+c.CAKey == "" }
+
+// CheckExposure refuses settings with which other machines could use or overhear a node that listens on bind, unless
+// allow_insecure is set.
+func (c *Config) CheckExposure(bind netip.Addr) error {
+	var lacks []string
+	if c.Authenticator != "PasswordAuthenticator" {
+		lacks = append(lacks, "logins")
+	}
+	if c.ClientEncryption != "required" {
+		lacks = append(lacks, "required TLS for clients")
+	}
+	if c.InternodeEncryption != "all" {
+		lacks = append(lacks, "required TLS between nodes")
+	}
+	if len(lacks) == 0 || bind.IsLoopback() || c.AllowInsecure {
+		return nil
+	}
+	return fmt.Errorf("%w: refusing to listen on %s, which other machines can reach, without %s. "+
+		"To secure a new cluster, run nodedb cert ca once, and start every node with --ca-key certs/ca.key; --secure is enough "+
+		"for a single node. To run without that protection, as a cluster that is open now must until it is secured, "+
+		"add --allow-insecure (NODEDB_ALLOW_INSECURE=true)", ErrConfig, bind, english.WordSeries(lacks, "or"))
+}
 
 // canonical lets both encryption settings take both words for "always".
 func canonical(name, value string) string {

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,14 +16,16 @@ func TestSecureIsASettingLikeAnyOther(t *testing.T) {
 		flags          map[string]string
 		want           string
 	}{
-		"file":                     {file: "secure: true", want: secure},
-		"variable":                 {variable: "NODEDB_SECURE=true", want: secure},
-		"flag":                     {flags: map[string]string{"secure": "true"}, want: secure},
-		"turned off again":         {file: "secure: true", variable: "NODEDB_SECURE=false", want: open},
-		"flag over an older file":  {file: "client_encryption: optional", flags: map[string]string{"secure": "true"}, want: secure},
-		"exception in one source":  {file: "client_encryption: optional\nsecure: true", want: "PasswordAuthenticator optional all"},
-		"exception in a later one": {file: "secure: true", variable: "NODEDB_INTERNODE_ENCRYPTION=optional", want: "PasswordAuthenticator required optional"},
-		"either word for always":   {file: "secure: true\nclient_encryption: all\ninternode_encryption: required", want: secure},
+		"file":                      {file: "secure: true", want: secure},
+		"variable":                  {variable: "NODEDB_SECURE=true", want: secure},
+		"flag":                      {flags: map[string]string{"secure": "true"}, want: secure},
+		"turned off again":          {file: "secure: true", variable: "NODEDB_SECURE=false", want: open},
+		"flag over an older file":   {file: "client_encryption: optional", flags: map[string]string{"secure": "true"}, want: secure},
+		"exception in one source":   {file: "client_encryption: optional\nsecure: true", want: "PasswordAuthenticator optional all"},
+		"exception in a later one":  {file: "secure: true", variable: "NODEDB_INTERNODE_ENCRYPTION=optional", want: "PasswordAuthenticator required optional"},
+		"a CA key":                  {flags: map[string]string{"ca_key": "k"}, want: secure},
+		"a CA key keeps exceptions": {file: "client_encryption: optional", variable: "NODEDB_CA_KEY=k", want: "PasswordAuthenticator optional all"},
+		"either word for always":    {file: "secure: true\nclient_encryption: all\ninternode_encryption: required", want: secure},
 	} {
 		file := filepath.Join(t.TempDir(), "nodedb.yaml")
 		if err := os.WriteFile(file, []byte(c.file), 0o600); err != nil {
@@ -58,6 +62,29 @@ func TestUnknownVariablesCannotTurnOffBackupsOrTheCheckOfHosts(t *testing.T) {
 	} {
 		if _, err := Load("", []string{variable + "=a"}, nil); (err != nil) != refused {
 			t.Errorf("%s: got %v", variable, err)
+		}
+	}
+}
+
+func TestOffLoopbackANodeIsSecureOrOptsOut(t *testing.T) {
+	for variables, refused := range map[string]bool{
+		"": true, "AUTHENTICATOR=PasswordAuthenticator": true, "CA_KEY=k AUTHENTICATOR=AllowAllAuthenticator AUTHORIZER=AllowAllAuthorizer": true,
+		"CA_KEY=k CLIENT_ENCRYPTION=optional": true, "SECURE=true INTERNODE_ENCRYPTION=optional": true,
+		"CA_KEY=k": false, "SECURE=true": false, "ALLOW_INSECURE=true": false,
+	} {
+		var environ []string
+		for variable := range strings.FieldsSeq(variables) {
+			environ = append(environ, "NODEDB_"+variable)
+		}
+		c, err := Load("", environ, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for address, exposed := range map[string]bool{"10.0.0.1": true, "0.0.0.0": true, "::": true, "127.0.0.2": false, "::1": false} {
+			err := c.CheckExposure(netip.MustParseAddr(address))
+			if errors.Is(err, ErrConfig) != (refused && exposed) {
+				t.Errorf("%q on %s: %v", variables, address, err)
+			}
 		}
 	}
 }

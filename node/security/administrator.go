@@ -3,9 +3,11 @@ package security
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/clock"
+	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -15,9 +17,29 @@ const FirstAdministrator = "admin"
 // administratorRetry is how long to wait after the metadata log couldn't decide on the first administrator.
 const administratorRetry = 2 * time.Second
 
+// administratorWait is how long the holder of the CA key waits for the first administrator of a new cluster.
+const administratorWait = 4 * time.Second
+
+// keyHolder returns the login of a client that has the CA key: the first administrator, or else the first superuser by
+// name who may log in. It is nil if there is none.
+func (g *Guard) keyHolder() *auth.Login {
+	select {
+	case <-g.administrated:
+	case <-time.After(administratorWait):
+	}
+	roles := g.Roles()
+	for _, name := range append([]string{FirstAdministrator}, slices.Sorted(slices.Values(roles.Names()))...) {
+		if role, ok := roles.Role(name); ok && role.Login && roles.Access(name).Superuser {
+			return g.Passwords.Certified(name)
+		}
+	}
+	return nil
+}
+
 // EnsureAdministrator creates a first administrator if passwords are required and no superuser can log in. All nodes of
 // a cluster may try. The metadata log accepts one attempt, and only that node knows the password.
 func (g *Guard) EnsureAdministrator(ctx context.Context) {
+	defer close(g.administrated)
 	for ctx.Err() == nil {
 		made, err := g.makeAdministrator(ctx)
 		if made != "" && g.Administrator != nil {

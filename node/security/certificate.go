@@ -1,12 +1,9 @@
 package security
 
 import (
+	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -16,18 +13,69 @@ import (
 	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
-	"github.com/nodedb/nodedb/vnodes/base/textfile"
 )
 
-// wildcardName is the name of the files of a node that listens on all addresses.
-const wildcardName = "node"
+// ownFolder has the CA key of a node that names no file.
+func ownFolder(c *config.Config) string { return filepath.Join(c.Data, "tls") }
 
-// fileName returns the name, without an extension, of the own certificate and key of a node that listens on ip.
-func fileName(ip netip.Addr) string {
+// inUseFolder has a copy of the node's files while it refuses changed ones.
+func inUseFolder(c *config.Config) string { return filepath.Join(c.Data, "tls", "in-use") }
+
+// releasedCertificate returns the path, without an extension, of the certificate and key that releases before 0.10.0
+// wrote for a node that listens on ip.
+func releasedCertificate(c *config.Config, ip netip.Addr) string {
 	if ip.IsUnspecified() {
-		return wildcardName
+		return filepath.Join(ownFolder(c), "node")
 	}
-	return ip.String()
+	return filepath.Join(ownFolder(c), ip.String())
+}
+
+// NodeFiles returns the files of a node with these settings. Those in DATA/tls may not exist yet.
+func NodeFiles(ctx context.Context, c *config.Config) certs.Files {
+	var bind netip.Addr
+	if c.MakesOwnCertificate() {
+		bind, _ = network.Bind(ctx, c, network.SystemLookup) // without it, the node does not run
+	}
+	return filesOf(c, bind)
+}
+
+func filesOf(c *config.Config, bind netip.Addr) certs.Files {
+	f := certs.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA, CAKey: c.CAKey, NodeNames: c.TLSNodeNames}
+	f.Hosts = slices.Concat(c.TLSSAN, c.HTTPNames)
+	if !slices.Contains(f.Hosts, c.LocalHost()) {
+		f.Hosts = append(f.Hosts, c.LocalHost())
+	}
+	if !c.MakesOwnCertificate() {
+		return f
+	}
+	f.CA, f.CAKey = "", filepath.Join(ownFolder(c), certs.AuthorityKey)
+	base := releasedCertificate(c, bind)
+	switch released := certs.ReadCertificate(base + ".pem"); {
+	case released == nil:
+	case exists(f.CAKey) && certs.IsFromOwnCA(released): // an operator may have added names
+		f.Hosts = append(f.Hosts, released.DNSNames...)
+		for _, ip := range released.IPAddresses {
+			f.Hosts = append(f.Hosts, ip.String())
+		}
+	default:
+		f.CAKey, f.CA, f.Cert, f.Key = "", filepath.Join(ownFolder(c), certs.AuthorityCert), base+".pem", base+".key"
+	}
+	return f
+}
+
+// CommandFiles returns the files with which a command on the node's machine connects to it, whichever certificate the
+// node has in use.
+func CommandFiles(ctx context.Context, c *config.Config) certs.Files {
+	f := NodeFiles(ctx, c).OrCopies(inUseFolder(c))
+	if f.Hosts = nil; f.CAKey != "" {
+		return f
+	}
+	f.CA = cmp.Or(f.CA, f.Cert)
+	own := certs.ReadCertificate(f.Cert)
+	if own != nil && len(f.NodeNames) == 0 && !certs.IsFromOwnCA(own) && own.VerifyHostname(c.LocalHost()) != nil {
+		f.NodeNames = certs.PatternOf(own)
+	}
+	return f
 }
 
 // useOwnCertificate is UseOwnCertificate for settings whose addresses have not been resolved.
@@ -44,69 +92,31 @@ func useOwnCertificate(c *config.Config) error {
 	return UseOwnCertificate(c, at)
 }
 
-// UseOwnCertificate points the TLS settings of a secure node without a certificate to DATA/tls, and creates the files.
+// UseOwnCertificate completes the TLS settings of a node that issues its own certificate: its files, and all of its names.
+// Only a node that is alone creates a CA, because no other node would know it.
 func UseOwnCertificate(c *config.Config, at *network.Addresses) error {
-	if !c.MakesOwnCertificate() {
+	if c.CAKey == "" && !c.MakesOwnCertificate() {
 		return nil
 	}
-	dir, name := filepath.Join(c.Data, "tls"), fileName(at.Bind)
-	if err := ownCertificate(c, dir, name, at.Hosts()); err != nil {
-		return err // no ErrConfig, because the disk may only be late
+	f, hosts := filesOf(c, at.Bind), at.Hosts()
+	if c.MakesOwnCertificate() && f.CAKey != "" && !exists(f.CAKey) {
+		joins := slices.ContainsFunc(c.Join, func(other string) bool { return !slices.Contains(hosts, other) })
+		if joins || exists(filepath.Join(ownFolder(c), certs.AuthorityCert)) {
+			return fmt.Errorf("%w: this node requires its cluster's CA key: pass it with --ca-key FILE. It is ca.key, from "+
+				"nodedb cert ca or from the folder tls in the first node's data directory", config.ErrConfig)
+		}
+		if err := certs.Found(ownFolder(c)); err != nil {
+			return err // no ErrConfig, because the disk may only be late
+		}
 	}
-	c.TLSCA = filepath.Join(dir, certs.AuthorityCert)
-	c.TLSCert, c.TLSKey = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
+	c.CAKey, c.TLSCA, c.TLSCert, c.TLSKey, c.TLSSAN = f.CAKey, f.CA, f.Cert, f.Key, nil
+	if f.CAKey != "" {
+		c.TLSSAN = slices.Compact(slices.Sorted(slices.Values(slices.Concat(hosts, f.Hosts))))
+	}
 	return nil
-}
-
-// CertificateFiles returns where a node with these settings has its certificate and key, or would have its own ones.
-func CertificateFiles(ctx context.Context, c *config.Config) (cert, key string) {
-	if c.TLSCert != "" {
-		return c.TLSCert, c.TLSKey
-	}
-	name := c.Listen
-	if ip, err := network.Bind(ctx, c, network.SystemLookup); err == nil {
-		name = fileName(ip)
-	}
-	base := filepath.Join(c.Data, "tls", name)
-	return base + ".pem", base + ".key"
-}
-
-// ownCertificate creates what is missing. A certificate that lacks one of the hosts is issued anew, if the CA's key is
-// there. Only a node that is alone creates a CA: no other node would know it.
-func ownCertificate(c *config.Config, dir, name string, hosts []string) error {
-	cert, key := filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
-	if exists(cert) && exists(key) && (covers(cert, hosts) || !exists(filepath.Join(dir, certs.AuthorityKey))) {
-		return nil
-	}
-	if !exists(filepath.Join(dir, certs.AuthorityCert)) {
-		if slices.ContainsFunc(c.Join, func(other string) bool { return !slices.Contains(hosts, other) }) {
-			return fmt.Errorf("%w: --secure with --join requires the cluster's certificate authority (CA): copy ca.pem and ca.key "+
-				"into %s, from the tls directory in the first node's data directory or from nodedb cert ca", config.ErrConfig, dir)
-		}
-		if err := certs.Found(dir); err != nil {
-			return err
-		}
-	}
-	for _, file := range []string{cert, key} {
-		if err := os.Rename(file, file+".old"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return certs.IssueNode(dir, name, slices.DeleteFunc(hosts, func(host string) bool { return host == name })...)
 }
 
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-// covers reports whether a certificate is valid for all hosts. One that can't be read is left for certs.Open to report.
-func covers(path string, hosts []string) bool {
-	text, _ := textfile.Read(path)
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return true
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	return err != nil || !slices.ContainsFunc(hosts, func(host string) bool { return cert.VerifyHostname(host) != nil })
 }

@@ -76,7 +76,7 @@ func (g *Guard) refuse(why string) error {
 		g.Logger.Warn("starting with less security, because allow_insecure is set", "why", why)
 		return nil
 	}
-	return fmt.Errorf("%w: %w: %s. Start it with --secure or with those settings; to turn them off on purpose, add --allow-insecure",
+	return fmt.Errorf("%w: %w: %s. Start it with --ca-key, --secure or those settings; to turn them off on purpose, add --allow-insecure",
 		config.ErrConfig, ErrInsecure, why)
 }
 

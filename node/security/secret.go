@@ -71,8 +71,9 @@ func (k *SecretKeeper) Run(ctx context.Context) {
 	dropped, told := false, false
 	background.Loop(ctx, background.Job{Name: "certificates", AtStart: true, Pause: time.Second, Control: true,
 		Step: func(ctx context.Context, _ *background.Run) (err error) {
-			if g.certificate != nil {
-				g.certificate.FileSecrets() // looks at the files, also if there are no handshakes
+			var copyErr error
+			if g.certificate != nil { // this also looks at the files if there are no handshakes
+				copyErr = g.certificate.CopyWhileRefusing(inUseFolder(g.Config))
 			}
 			attempt, cancel := context.WithTimeout(ctx, secretTimeout)
 			defer cancel()
@@ -86,7 +87,7 @@ func (k *SecretKeeper) Run(ctx context.Context) {
 				g.Logger.Warn("cannot change the cluster secret yet; retrying", "why", err)
 			}
 			told = err != nil
-			return err
+			return errors.Join(err, copyErr)
 		}})
 }
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/gossip/certs"
@@ -37,11 +38,13 @@ type Guard struct {
 	Peering     *certs.Peering // nil: nodes talk without TLS
 	Audit       *audit.Log     // nil: no audit log is kept
 	certificate *certs.Keeper  // nil: the node has no certificate
+
+	administrated chan struct{} // closed when EnsureAdministrator returns
 }
 
 // Open reads the node's certificate and opens its audit log, if the settings name them.
 func Open(o Options) (*Guard, error) {
-	g := &Guard{Options: o, Passwords: auth.New(o.Roles)}
+	g := &Guard{Options: o, Passwords: auth.New(o.Roles), administrated: make(chan struct{})}
 	if err := useOwnCertificate(o.Config); err != nil {
 		return nil, err
 	}
@@ -131,10 +134,19 @@ func (g *Guard) Bearer() func(from, token string) (*auth.Login, error) {
 
 // Certified returns the login of the role that a client's certificate identifies, or nil.
 func (g *Guard) Certified(c net.Conn) *auth.Login {
-	if !g.Config.CertificateRoles {
+	if g.certificate == nil {
 		return nil
 	}
-	return g.Passwords.Certified(certs.ClientName(c))
+	client := certs.ClientOf(c)
+	if client.Superuser && g.RequiresLogin() {
+		return g.keyHolder()
+	}
+	names := g.Config.CertificateRoleNames
+	named := slices.Contains(names, client.Name) || len(names) == 0 && client.OwnCA
+	if !g.Config.CertificateRoles || !named {
+		return nil
+	}
+	return g.Passwords.Certified(client.Name)
 }
 
 // CertifiedLogin is Certified for a connection that logs in once.
@@ -164,7 +176,7 @@ func (g *Guard) Issued(client, role, credential string, expires time.Time, refus
 // Measure registers the metrics of the node's certificates.
 func (g *Guard) Measure(r *metrics.Registry) {
 	gauge := func(name, help string, value func(*x509.Certificate) float64) {
-		r.GaugeVecFunc(name, help+" Absent without tls_cert.", []string{"certificate"}, func(emit metrics.Emit) {
+		r.GaugeVecFunc(name, help+" Absent without TLS.", []string{"certificate"}, func(emit metrics.Emit) {
 			if g.certificate == nil {
 				return
 			}

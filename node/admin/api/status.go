@@ -26,7 +26,7 @@ type RingNode = ringstatus.RingNode
 
 // OpenWarning is the format of the warning about nodes that require no login and can be reached from other machines.
 const OpenWarning = "Authentication is off on %s: anyone who can connect can read and change all data. " +
-	"Enable it with nodedb start --secure.\n"
+	"Enable it with nodedb start --ca-key.\n"
 
 // The columns that a status may take: never more, and on a narrow terminal no fewer.
 const (

@@ -63,7 +63,7 @@ function clusterBanner({nodes, fault_tolerance: tolerance}) {
 function openBanner({nodes}) {
   const open = nodes.filter(node => node.open).map(node => node.address);
   return open.length ? banner('warning', 'No login is required.', 'Anyone who can reach the nodes can read and change all data.', [
-    html('p', {}, `Other machines can reach ${fewOf(open)}. Start the nodes with --secure to turn on logins and TLS.`),
+    html('p', {}, `Other machines can reach ${fewOf(open)}. Start the nodes with --ca-key to turn on logins and TLS.`),
   ]) : [];
 }
 

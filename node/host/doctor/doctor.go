@@ -125,6 +125,7 @@ func Diagnose(c *Cluster) Diagnosis {
 	d.check("replication", len(c.Raisable) > 0, Warning, "The cluster",
 		"has keyspaces whose replication factor has not grown with it: "+strings.Join(c.Raisable, ", "),
 		"Run nodedb replication to see the plan, and add --apply to raise the factors.")
+	d.trust(c)
 	d.hotPartitions(c)
 	d.tombstones(c)
 	d.tablespaces(c)
@@ -181,7 +182,7 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		"Wait before you stop another node. If the number grows, check this node's disk.")
 	d.check("open", m.Open, Warning, at,
 		"has authentication disabled: anyone who can connect has full access",
-		"Start all nodes with --secure.")
+		"Secure all nodes with --ca-key, as docs/operating/security.md says for a running cluster.")
 	d.check("release", v == nil || v.Release != c.Self.Release, Warning, at,
 		"runs a different release from "+c.Address,
 		"Finish the rolling upgrade, one node at a time.")
@@ -239,10 +240,10 @@ func (d *Diagnosis) machine(at string, v *Vitals) {
 		"Check that the clock is right now. Until that time, turn off client-side timestamps in the drivers.")
 	d.check("certificate", !v.CertificateEnds.IsZero() && certs.ExpiresSoon(v.CertificateBegins, v.CertificateEnds), Warning, at,
 		"has a TLS certificate that expires at "+v.CertificateEnds.UTC().Format(time.RFC3339),
-		"Renew the certificate with nodedb cert or your CA; the node loads it without a restart.")
+		"With ca_key, run nodedb cert rotate; otherwise renew the certificate. In both cases the node loads it without a restart.")
 	d.check("certificate-refused", v.CertificateProblem != "", Warning, at,
 		"has a problem with its TLS certificate: "+v.CertificateProblem,
-		"Correct the files of tls_cert, tls_key and tls_ca before the node restarts; it loads them by itself.")
+		"Correct the file of ca_key, or those of tls_cert, tls_key and tls_ca, before the node restarts; it loads them by itself.")
 	d.check("plain-passwords", v.PlainPasswords, Warning, at,
 		"accepts passwords without TLS",
 		"Set tls_cert, tls_key and client_encryption.")

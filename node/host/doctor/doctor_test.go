@@ -162,6 +162,11 @@ func TestEachCheckFindsItsFault(t *testing.T) {
 		"file-system": func(p *patient) {
 			p.Vitals.FileSystem = fileSystemOf("/mnt/db", "a / ext4\nb /mnt nfs\nc /mnt/d xfs\n")
 		},
+		"certificate-untrusted": func(p *patient) { // no member trusts any CA
+			for i := range p.Members {
+				p.Members[i].Vitals.Trust.Chain = [][]byte{nil}
+			}
+		},
 		"certificate-refused": func(p *patient) { p.Vitals.CertificateProblem = "it expired" },
 		"certificate":         func(p *patient) { p.Vitals.CertificateEnds = time.Now() },
 		"timestamps-ahead":    func(p *patient) { p.Vitals.TimestampsAhead = 1 },

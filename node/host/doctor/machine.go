@@ -1,9 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/coordinator/pressure"
+	"github.com/nodedb/nodedb/gossip/certs"
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/vnodes/base/textfile"
@@ -39,6 +40,7 @@ type Vitals struct {
 	CertificateBegins   time.Time
 	CertificateEnds     time.Time
 	CertificateProblem  string // why its files are refused, or it is not valid
+	Trust               certs.Trust
 	PlainPasswords      bool
 	MoveWaits           string
 	Damage              Damage
@@ -71,11 +73,7 @@ func Machine(c *config.Config, fs disk.FS) *Vitals {
 	if _, err := fmt.Sscan(swap, &v.Swapped); err == nil {
 		v.Swapped <<= 10
 	}
-	if block, _ := pem.Decode([]byte(textOf(c.TLSCert))); block != nil {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			v.SetCertificate(cert, nil)
-		}
-	}
+	v.SetCertificate(certs.ReadCertificate(cmp.Or(c.TLSCert, c.CAKey)), nil)
 	return v
 }
 
@@ -115,6 +113,9 @@ func BeforeStart(c *config.Config) Diagnosis {
 			"Set listen to an address of this machine, or to 0.0.0.0.")
 		return d
 	}
+	d.check("open", c.CheckExposure(bind) != nil, Fault, c.Listen,
+		"can be reached from other machines, so the node does not start without logins and TLS",
+		"Set ca_key to the file from nodedb cert ca. To run without that protection, set allow_insecure: true.")
 	for _, port := range []int{c.NativeTransportPort, c.HTTPPort, c.StoragePort, c.GossipPort} {
 		l, err := net.Listen("tcp", net.JoinHostPort(bind.String(), strconv.Itoa(port)))
 		if err == nil {

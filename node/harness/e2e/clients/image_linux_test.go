@@ -117,6 +117,12 @@ func TestNetworksImage(t *testing.T) {
 	}
 	c := newImage(t).create(1)
 	c.put("docker-entrypoint-initdb.d/schema.cql", fmt.Sprintf(imageScript, 1))
+	c.namespace = c.container(1, "10.9.3.1")
+	if out, _ := c.exec(c.command...).CombinedOutput(); !strings.Contains(string(out), "NODEDB_ALLOW_INSECURE") {
+		t.Errorf("the image, started without settings: %s", out)
+	}
+	unset := c.env
+	c.env = append(slices.Clone(unset), "NODEDB_ALLOW_INSECURE=true")
 	c.start("10.9.1.1")
 	c.awaitSuccess(c.healthy...)
 	e2e.Operate(t, 0, "4242", "shell", c.cql(1), "-e", "SELECT k FROM ks.t")
@@ -127,12 +133,12 @@ func TestNetworksImage(t *testing.T) {
 		t.Error("a stopped node is healthy")
 	}
 
-	open := c.env
-	c.env = append(slices.Clone(open), "NODEDB_SECURE=true", "NODEDB_REQUIRE_CLIENT_AUTH=true")
+	c.env = append(slices.Clone(unset), "NODEDB_SECURE=true", "NODEDB_REQUIRE_CLIENT_AUTH=true")
 	c.start("10.9.2.1")
 	c.awaitSuccess(c.healthy...)
+	c.awaitSuccess("nodedb", "shell", "-e", "SELECT k FROM ks.t")
 	c.killAll()
-	c.env = open
+	c.env = unset
 	if out, _ := c.exec(c.command...).CombinedOutput(); !strings.Contains(string(out), "--allow-insecure") {
 		t.Errorf("the secure node, started without its settings: %s", out)
 	}
@@ -143,19 +149,31 @@ func TestNetworksCompose(t *testing.T) {
 		return
 	}
 	var file struct {
-		Services map[string]struct{ Environment map[string]string }
+		Services map[string]struct {
+			Environment map[string]string
+			Command     []string
+		}
 	}
 	im := newImage(t)
 	raw, err := os.ReadFile("../../../packaging/compose.yaml")
 	im.ok(err)
 	im.ok(yaml.Unmarshal(raw, &file))
+	keys := im.create(9)
+	keys.namespace = im.namespace()
+	keys.awaitSuccess(append([]string{"nodedb"}, file.Services["keys"].Command...)...)
+	keys.awaitSuccess(append([]string{"nodedb"}, file.Services["keys"].Command...)...) // each up runs it
+	keyFile := filepath.Join(keys.root, "data", "ca.key")
+	key, err := os.ReadFile(keyFile)
+	im.ok(err)
+	im.login = []string{"--ca-key", keyFile}
 	var all []*instance
-	for i := range len(file.Services) {
+	for i := range len(file.Services) - 1 {
 		var env []string
 		for name, value := range file.Services[fmt.Sprint("node", i+1)].Environment {
 			env = append(env, name+"="+strings.Replace(value, "127.0.0.1", gateway, 1)) // where the ports are published here
 		}
 		all = append(all, im.create(i+1, env...))
+		all[i].put("keys/ca.key", string(key))
 		all[i].put("docker-entrypoint-initdb.d/schema.cql", fmt.Sprintf(imageScript, 3))
 	}
 	for subnet := 1; subnet <= 2; subnet++ { // up, down, up
@@ -167,7 +185,7 @@ func TestNetworksCompose(t *testing.T) {
 			im.nameEach(hosts)
 		}
 		im.awaitUp(ips...)
-		e2e.Operate(t, 0, "4242", "shell", im.cql(2), "-e", "CONSISTENCY ALL; SELECT k FROM ks.t")
+		e2e.Operate(t, 0, "4242", "shell", im.cql(2), "--ca-key", keyFile, "-e", "CONSISTENCY ALL; SELECT k FROM ks.t")
 		im.killAll()
 	}
 }
@@ -193,29 +211,25 @@ func TestNetworksStatefulSet(t *testing.T) {
 	defer api.Close()
 	keys := filepath.Join(im.dir, "certs")
 	im.nodedb("cert", "ca", "--dir", keys)
-	im.nodedb("cert", "node", "nodedb-client", "--san", "localhost", "--san", "127.0.0.1", "--dir", keys)
+	key, err := os.ReadFile(filepath.Join(keys, "ca.key"))
+	im.ok(err)
 
 	// The mock's certificate is for example.com. Packets from the pods reach it through the router.
 	hosts, pods := map[string]string{"example.com": "192.0.2.100"}, []*instance{}
 	im.shell(fmt.Sprint(os.Getpid()), "ip route add 10.9.0.0/16 via "+gateway)
 	for i := 1; i <= 4; i++ {
 		ip := fmt.Sprint("10.9.1.", i)
-		c := im.create(i, "NODEDB_ADVERTISE="+ip, "NODEDB_SECURE=true", "NODEDB_TLS_CA=/tls/ca.pem", "NODEDB_TLS_CERT=/tls/nodedb-client.pem",
-			"NODEDB_TLS_KEY=/tls/nodedb-client.key", "NODEDB_USERNAME=ops", "NODEDB_PASSWORD=secret",
+		c := im.create(i, "NODEDB_ADVERTISE="+ip,
 			"KUBERNETES_SERVICE_HOST=example.com", "KUBERNETES_SERVICE_PORT=6443", "NODEDB_DRAIN_WAIT=0s")
 		for _, found := range regexp.MustCompile(`\{name: (NODEDB_\w+), value: "?(.*?)"?\}`).FindAllStringSubmatch(string(manifest), -1) {
 			c.env = append(c.env, found[1]+"="+found[2])
 		}
-		for _, name := range []string{"ca.pem", "nodedb-client.pem", "nodedb-client.key"} {
-			text, err := os.ReadFile(filepath.Join(keys, name))
-			im.ok(err)
-			c.put("tls/"+name, string(text))
-		}
+		c.put("etc/nodedb/tls/ca.key", string(key))
 		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})
 		for name, text := range map[string]string{"token": "t", "namespace": "default", "ca.crt": string(ca)} {
 			c.put("var/run/secrets/kubernetes.io/serviceaccount/"+name, text)
 		}
-		c.put("docker-entrypoint-initdb.d/schema.cql", fmt.Sprintf(imageScript, 3)+"CREATE ROLE ops WITH LOGIN = true AND SUPERUSER = true AND PASSWORD = 'secret'")
+		c.put("docker-entrypoint-initdb.d/schema.cql", fmt.Sprintf(imageScript, 3))
 		c.start(ip)
 		hosts[fmt.Sprintf("nodedb-%d.nodedb", i-1)], pods = ip, append(pods, c)
 		im.nameEach(hosts)

@@ -110,12 +110,12 @@ func TestSecureFromTheStart(t *testing.T) {
 	a, b, keys := prefix+".1", prefix+".2", filepath.Join(data, "tls")
 	password, ca := startSecure(t, a, data, `the password (\w+)\n`, "--native-transport-port-ssl", "9142")[1], filepath.Join(keys, "ca.pem")
 	e2e.Says(t, 1, "wants TLS", "status", a)
-	e2e.Says(t, 64, "copy ca.pem and ca.key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
-	if err := errors.Join(os.CopyFS(filepath.Join(more, "tls"), os.DirFS(keys)), certs.IssueClient(keys, "app"), certs.IssueClient(keys, "team")); err != nil {
+	e2e.Says(t, 64, "--ca-key", "start", "--secure", "--listen", b, "--data", more, "--join", a)
+	if err := errors.Join(certs.IssueClient(keys, "app"), certs.IssueClient(keys, "team")); err != nil {
 		t.Fatal(err)
 	}
 	e2e.Says(t, 0, "", "shell", a+":9142", "--tls-ca", ca, "-u", "admin", "-p", password, "-e", "CREATE ROLE app WITH LOGIN = true; CREATE ROLE team")
-	startSecure(t, b, more, "node is up", "--join", a, "--require-client-auth", "true", "--certificate-roles", "true")
+	startSecure(t, b, more, "node is up", "--join", a, "--ca-key", filepath.Join(keys, "ca.key"), "--require-client-auth", "true", "--certificate-roles", "true")
 	as := func(name string, args ...string) []string {
 		return append(args, "--tls-ca", ca, "--tls-cert", filepath.Join(keys, name+".pem"), "--tls-key", filepath.Join(keys, name+".key"))
 	}

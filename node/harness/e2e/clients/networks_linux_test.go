@@ -53,6 +53,7 @@ type site struct {
 	router  string            // process id of the router's namespace
 	nodes   map[int]*exec.Cmd // by number
 	devices int
+	login   []string // flags of the commands that the test runs
 
 	oneAddress bool // all CQL ports are mapped to the gateway, and not each to an address of its own
 }
@@ -149,7 +150,7 @@ func (s *site) run(i int, ip string, flags ...string) {
 	container := s.container(i, ip)
 	const enter = `mount --bind hosts /etc/hosts && mount --bind nsswitch.conf /etc/nsswitch.conf && exec "$@" >>"$0" 2>&1`
 	args := []string{"-t", container, "-n", "unshare", "-m", "sh", "-c", enter, fmt.Sprint("log", i),
-		e2e.Binary(), "start", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
+		e2e.Binary(), "start", "--allow-insecure", "--listen", "0.0.0.0", "--data", fmt.Sprint("data", i)}
 	cmd := exec.Command("nsenter", append(args, flags...)...)
 	cmd.Dir, cmd.SysProcAttr = s.dir, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	s.ok(cmd.Start())
@@ -187,7 +188,7 @@ func (s *site) awaitUp(ips ...string) {
 	for i := range s.nodes {
 		e2e.Eventually(s.T, func() string {
 			var status api.Status
-			out, _ := exec.Command(e2e.Binary(), "status", "--json", mappedHTTP(i)).Output()
+			out, _ := exec.Command(e2e.Binary(), append([]string{"status", "--json", mappedHTTP(i)}, s.login...)...).Output()
 			other := func(n api.RingNode) bool { return n.State != "up" || !slices.Contains(ips, n.Address) }
 			up := json.Unmarshal(out, &status) == nil && len(status.Nodes) == len(ips) && !slices.ContainsFunc(status.Nodes, other)
 			return e2e.Not(up && s.isReady(i), fmt.Sprintf("node %d has %s", i, out))

@@ -20,8 +20,8 @@ func init() {
 			p.Enter(startEmptyNode)
 			p.Write("people.csv", "id,name,born\n2,bo,1990-01-31\n")
 		},
-		before: events{"nodedb status": func(p *e2e.Typist) {
-			p.Until("nodedb nodetool -h 10.0.0.5 status >ring; cat ring; test $(grep -c ^UN ring) = 3")
+		before: events{"ALTER ROLE": func(p *e2e.Typist) {
+			p.Until("nodedb nodetool -h 10.0.0.5 status --ca-key certs/ca.key >ring; cat ring; test $(grep -c ^UN ring) = 3")
 		}},
 	}
 	scenes["docs/getting-started/three-machines.md"] = scene{before: events{
@@ -57,12 +57,6 @@ func init() {
 			p.Kill("2")
 		},
 		"--from west": func(p *e2e.Typist) { p.Until("nodedb status 10.0.0.1 | grep -x 'Datacenter west'") },
-	}}
-	scenes["docs/getting-started/secure-cluster.md"] = scene{before: events{
-		"export NODEDB_TLS_CA": func(p *e2e.Typist) {
-			p.Until("sed -n 's/.*the password //p' ?.log | grep . >admin.password")
-		},
-		"CREATE KEYSPACE": ringOf(3),
 	}}
 	scenes["docs/operating/disk-failures.md"] = scene{before: events{"--repair": func(p *e2e.Typist) { p.Kill("1") }}}
 	join := func(p *e2e.Typist, names ...string) {

@@ -64,6 +64,10 @@ func (c *securedCluster) start() {
 		}
 		return c.Connect.User != ""
 	})
+	c.createTable()
+}
+
+func (c *securedCluster) createTable() {
 	for _, n := range c.Nodes {
 		e2e.AllUp(c.t, e2e.Deadline(c.t, time.Minute), n, len(c.Nodes))
 	}
@@ -159,6 +163,7 @@ func TestMovingToOwnCA(t *testing.T) {
 	mustDo(t, certs.Found(dir))
 	root := contentOf(t, dir, certs.AuthorityCert)
 	c := planSecured(t, slices.Concat(root, ca.root()))
+	c.Flags["tls-node-names"] = nodeNames + "," + serviceName
 	issued, secret := 0, []byte(nil)
 	ownTool := func(n *localcluster.Node) keyPair {
 		issued++
