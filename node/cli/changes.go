@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -141,6 +143,17 @@ func namedNodes(c *cli.Context, n remote.Node) (*consumer.Nodes, error) {
 	return consumer.NewNodes(nodes...), nil
 }
 
+// exposesSecret reports whether a sink on another machine would get its password or token without TLS.
+func exposesSecret(o consumer.SinkOptions) bool {
+	scheme, rest, _ := strings.Cut(o.URL, "://")
+	hosts, _, _ := strings.Cut(rest, "/")
+	plain := scheme == "http" || scheme == "kafka" && !strings.HasPrefix(strings.ToLower(o.SASL), "scram")
+	return plain && o.Secret != "" && slices.ContainsFunc(strings.Split(hosts, ","), func(address string) bool {
+		host, _, _ := config.SplitAddress(address)
+		return host != "localhost" && !net.ParseIP(host).IsLoopback()
+	})
+}
+
 func openSink(c *cli.Context, topic string) (consumer.NamedSink, error) {
 	o := consumer.SinkOptions{
 		URL: c.String("to"), Topic: topic, Username: c.String("sink-username"), Secret: os.Getenv("NODEDB_SINK_SECRET"), SASL: c.String("sasl"),
@@ -153,6 +166,10 @@ func openSink(c *cli.Context, topic string) (consumer.NamedSink, error) {
 		if o.Secret = strings.TrimRight(string(text), "\r\n"); o.Secret == "" {
 			return nil, fmt.Errorf("%s is empty", file)
 		}
+	}
+	if exposesSecret(o) && !c.Bool("allow-insecure") {
+		return nil, errors.New("the sink's password would cross the network in clear text: use https:// or kafka+tls://, " +
+			"or pass --allow-insecure")
 	}
 	if text := c.String("max-record-size"); text != "" {
 		size, err := config.ParseSize(text)

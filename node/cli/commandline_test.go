@@ -14,7 +14,7 @@ import (
 
 // singleValued are the text flags of which a command can use only one value. Those under "" are shared by many commands.
 var singleValued = map[string]string{
-	"": "host port username password-file tls-ca tls-cert tls-key database format config data output listen " +
+	"": "host port ca-key username password-file tls-ca tls-cert tls-key database format config data output listen " +
 		"key-file temp-dir throttle start-token end-token",
 	"shell":  "k language",
 	"load":   "table names header last-line short-rows quote decimal sheet keyspace precision delimiter encoding escape",

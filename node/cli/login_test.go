@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nodedb/nodedb/node/consumer"
 	"github.com/nodedb/nodedb/query/client/credentials"
 )
 
@@ -34,6 +35,17 @@ func TestTLSErrorsNameTheFlag(t *testing.T) {
 		}
 		if err = withTLSAdvice(err, me); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v; want %q", err, c.want)
+		}
+	}
+}
+
+func TestASinkElsewhereGetsItsPasswordOnlyOverTLS(t *testing.T) {
+	for url, exposed := range map[string]bool{
+		"http://hook.example/a": true, "kafka://127.0.0.1:9092,broker:9092/t": true,
+		"https://hook.example/a": false, "kafka+tls://broker": false, "http://localhost:8080/a": false, "kafka://[::1]:9092": false,
+	} {
+		if exposesSecret(consumer.SinkOptions{URL: url, Secret: "s"}) != exposed || exposesSecret(consumer.SinkOptions{URL: url}) {
+			t.Error(url)
 		}
 	}
 }

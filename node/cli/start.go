@@ -37,7 +37,7 @@ const (
 
 // commonSettings are the settings that --help lists, in this order.
 var commonSettings = []string{
-	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "ca_key", "secure", "allow_insecure",
+	"data", "listen", "advertise", "join", "cluster_name", "datacenter", "rack", "ca_key",
 	"native_transport_port", "http_port", "postgres_port",
 }
 
@@ -58,10 +58,8 @@ func StartCommand() *cli.Command {
 nodes, or bootstraps one together with a majority of them. A node that already has data remembers
 its cluster, and uses --join only to find members whose address has changed. If --join connects two
 clusters, the one without keyspaces or roles gives way, and its nodes join the other. If both have
-some, a single node with a new --join refuses to start.
-
-On an address that other machines can reach, a node starts only with logins and TLS (--ca-key or
---secure), or with --allow-insecure.
+some, a single node with a new --join refuses to start. On any address but loopback, a node
+requires --ca-key, --secure or --allow-insecure.
 
 Each setting is a flag (--cluster-name), an environment variable (NODEDB_CLUSTER_NAME) and a key in
 the configuration file (cluster_name). A flag overrides a variable, and a variable overrides the
@@ -70,7 +68,6 @@ The values of a repeated LIST flag add up.
 
 Examples:
   nodedb start --data d1
-  nodedb start --listen 127.0.0.2 --data d2 --join 127.0.0.1
   nodedb start --listen 10.0.0.1 --join 10.0.0.1,10.0.0.2,10.0.0.3 --ca-key certs/ca.key
   nodedb start --config /etc/nodedb/nodedb.yaml`,
 		Flags:  startFlags(),

@@ -94,7 +94,7 @@ type Config struct {
 	InitScripts string `key:"init_scripts" default:"" topic:"Cluster" help:"directory whose *.cql files run once, when a new cluster starts"`
 
 	// CAKey changes the defaults as Secure does, so every source can make an exception.
-	CAKey string `key:"ca_key" default:"" topic:"Security" help:"secure the node with this file from nodedb cert ca, the same on all nodes: it enables authentication, authorization and TLS, and the node issues and renews its own certificate"`
+	CAKey string `key:"ca_key" default:"" topic:"Security" help:"enable authentication, authorization and TLS with this file from nodedb cert ca, the same on all nodes"`
 	// Secure sets authenticator, authorizer and both kinds of encryption, in the source (file, variables or flags) that names it.
 	Secure        bool `key:"secure" default:"false" help:"enable authentication, authorization and TLS, with tls_cert; without it, a single node creates its CA key in DATA/tls"`
 	AllowInsecure bool `key:"allow_insecure" default:"false" help:"run without logins or TLS although other machines can connect, or although this node or its cluster had them"`

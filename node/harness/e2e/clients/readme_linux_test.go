@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -142,4 +143,60 @@ func TestNetworksFromTheReadme(t *testing.T) {
 	rest, _ := io.ReadAll(progress) // Wait reports a failure
 	t.Logf("%s", rest)
 	n.ok(python.Wait())
+}
+
+// The nodes of an open cluster on network addresses upgrade one by one with allow_insecure, with which the last release
+// starts too. Without it, the first node refuses, and its data directory stays as it was.
+func TestNetworksAnOpenClusterUpgrades(t *testing.T) {
+	if !*networksFlag || *upgradeFrom == "" {
+		t.Skip("run it with -networks and -upgrade-from")
+	}
+	if os.Getenv(e2e.InNamespace) == "" {
+		e2e.NeedsFirewall(t)
+		e2e.RunInNamespace(t, "-networks", "-upgrade-from="+*upgradeFrom)
+		return
+	}
+	n := &newcomer{newSite(t)}
+	line := func(i int) string {
+		return fmt.Sprintf(" start --listen 10.8.0.%d --data data%[1]d --join 10.8.0.1,10.8.0.2,10.8.0.3 --hold-upgrade true ", i)
+	}
+	start := func(i int, binary, flags string) {
+		n.nodes[i] = n.command(n.dir, "sh", "-c", fmt.Sprintf("exec %s%s%s >log%d 2>&1", binary, line(i), flags, i))
+		n.ok(n.nodes[i].Start())
+	}
+	stop := func(i int) {
+		n.ok(errors.Join(n.nodes[i].Process.Signal(syscall.SIGTERM), n.nodes[i].Wait(), os.Remove(filepath.Join(n.dir, fmt.Sprint("log", i)))))
+	}
+	awaitRing := func() {
+		n.awaitLogs("node is up", 1)
+		for i := range n.nodes {
+			e2e.Eventually(t, func() string {
+				ring := n.enter(fmt.Sprintf("nodedb nodetool -h 10.8.0.%d status", i))
+				return e2e.Not(strings.Count(ring, "\nUN ") == 3, ring)
+			})
+		}
+	}
+	for i := 1; i <= 3; i++ {
+		n.enter(fmt.Sprintf("ip addr add 10.8.0.%d/32 dev lo", i))
+		start(i, *upgradeFrom, "")
+	}
+	awaitRing()
+	n.enter(`nodedb shell 10.8.0.1 -e "CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY);
+		CONSISTENCY ALL; INSERT INTO ks.t (k) VALUES (4242)"`)
+
+	stop(1)
+	const list = `find data1 -printf '%p %m %s %T@\n' | sort`
+	before := n.enter(list)
+	if out := n.enter("nodedb" + line(1) + "; test $? = 64"); !strings.Contains(out, "--allow-insecure") || n.enter(list) != before {
+		t.Errorf("the data directory has changed, or the refusal is %q", out)
+	}
+	start(1, *upgradeFrom, "--allow-insecure")
+	for i := 1; i <= 3; i++ {
+		awaitRing()
+		stop(i)
+		n.enter(fmt.Sprintf(`nodedb shell 10.8.0.%d -e "CONSISTENCY QUORUM; SELECT k FROM ks.t" | grep 4242`, i%3+1))
+		start(i, "nodedb", "--allow-insecure")
+	}
+	awaitRing()
+	n.enter(`nodedb upgrade finish --host 10.8.0.1 && nodedb shell 10.8.0.1 -e "CONSISTENCY ALL; SELECT k FROM ks.t" | grep 4242`)
 }

@@ -49,7 +49,7 @@ func TestOneFileSecuresACluster(t *testing.T) {
 	c.Connect.User, c.Connect.Password = "admin", "secret"
 	run("", "shell", c.Nodes[0].CQL(), "-e", "ALTER ROLE admin WITH PASSWORD = 'secret'; CREATE ROLE app WITH LOGIN = true AND PASSWORD = 'app'")
 	c.createTable()
-	e2e.Operate(t, 1, "Unauthorized|no SELECT", "shell", c.Nodes[0].CQL(), "--ca-key", key, "-u", "app", "-p", "app", "-e", "SELECT * FROM s.t")
+	e2e.Operate(t, 2, "no SELECT permission", "shell", c.Nodes[0].CQL(), "--ca-key", key, "-u", "app", "-p", "app", "-e", "SELECT * FROM s.t")
 	wantOnlyProbesWithoutTLS(t, c.Nodes[0])
 
 	clients := c.logIn()
