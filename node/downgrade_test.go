@@ -89,7 +89,7 @@ func TestAnOpenNodeCannotJoinAClusterWithLogins(t *testing.T) {
 func TestAnExposedNodeRefusesBeforeItWritesAnything(t *testing.T) {
 	c := config.Default()
 	c.Listen, c.Data = "192.0.2.1", t.TempDir()
-	_, err := startInstance(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
+	_, err := Start(t.Context(), Options{Config: c, Logger: slog.New(slog.DiscardHandler)})
 	if !errors.Is(err, config.ErrConfig) || !strings.Contains(err.Error(), "--ca-key") || !strings.Contains(err.Error(), "--allow-insecure") {
 		t.Error(err)
 	}

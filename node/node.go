@@ -176,13 +176,7 @@ func (o Options) withDefaults() Options {
 
 // startInstance is Start.
 func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
-	simulated := o.Host.Transport != nil
 	o = o.withDefaults()
-	if !simulated {
-		if err := checkExposure(ctx, o); err != nil {
-			return nil, err
-		}
-	}
 	dir := healing.OpenDirectory(o.FS, o.Config, o.Host.Wall, o.Logger)
 	defer func() { err = dir.Advise(err) }()
 	if err := dir.CheckLimit(); err != nil {
@@ -199,15 +193,6 @@ func startInstance(ctx context.Context, o Options) (_ *instance, err error) {
 		return nil, err
 	}
 	return newNode(o, dir).start(ctx)
-}
-
-// checkExposure refuses an unprotected node that other machines could reach, before anything is read or written.
-func checkExposure(ctx context.Context, o Options) error {
-	bind, err := network.Bind(ctx, o.Config, o.Host.Lookup)
-	if err != nil {
-		return err
-	}
-	return o.Config.CheckExposure(bind)
 }
 
 func newNode(o Options, dir *healing.Directory) *instance {

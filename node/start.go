@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/host/network"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/vnodes"
@@ -25,11 +26,26 @@ type Node struct {
 // answered, or with the reason why not; then nothing is left running. ctx bounds the start, including the wait for other
 // seed nodes, and not the node's life. After ErrRestart, it first heals the store.
 func Start(ctx context.Context, o Options) (*Node, error) {
+	if err := checkExposure(ctx, o); err != nil {
+		return nil, err
+	}
 	n, err := startInstance(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	return &Node{Options: n.Options, Operations: n}, nil
+}
+
+// checkExposure refuses an unprotected node that other machines could reach, before anything is read or written.
+func checkExposure(ctx context.Context, o Options) error {
+	if o.Host.Transport != nil { // the network is simulated
+		return nil
+	}
+	bind, err := network.Bind(ctx, o.Config, o.Host.withDefaults().Lookup)
+	if err != nil {
+		return err
+	}
+	return o.Config.CheckExposure(bind)
 }
 
 // Operations are the methods of a Node. Only this package implements them, so later releases may add more.

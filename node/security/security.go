@@ -141,12 +141,20 @@ func (g *Guard) Certified(c net.Conn) *auth.Login {
 	if client.Superuser && g.RequiresLogin() {
 		return g.keyHolder()
 	}
+	if role := g.roleOf(client); role != "" {
+		return g.Passwords.Certified(role)
+	}
+	return nil
+}
+
+// roleOf returns the role as which a client's certificate may log in, or "".
+func (g *Guard) roleOf(client certs.Client) string {
 	names := g.Config.CertificateRoleNames
 	named := slices.Contains(names, client.Name) || len(names) == 0 && client.OwnCA
 	if !g.Config.CertificateRoles || !named {
-		return nil
+		return ""
 	}
-	return g.Passwords.Certified(client.Name)
+	return client.Name
 }
 
 // CertifiedLogin is Certified for a connection that logs in once.
