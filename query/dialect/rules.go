@@ -20,7 +20,6 @@ const (
 
 	SQLDefinitionsFirst
 	Transactional
-	TransactionalDDL
 	StrictWrites
 	NotNullRows
 	MovableKeys
@@ -93,8 +92,6 @@ var Table = [...]Row{
 		"it has CQL's"},
 	Transactional: {everyone, Schema, "new tables are transactional by default",
 		"they require `transactional_mode`"},
-	TransactionalDDL: {everyone, Schema, "`ROLLBACK` undoes `CREATE TABLE`",
-		"it takes effect at once"},
 	StrictWrites: {everyone, Schema, "`INSERT` refuses a key that a transactional table has, and `UPDATE` creates no row, " +
 		"unless they have `USING UPSERT`", "`INSERT` overwrites, and `UPDATE` of constants by key creates the row"},
 	NotNullRows: {everyone, Schema, "on a transactional table or with `IF`, `NOT NULL` also holds for the row that " +

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/nodedb/nodedb/node/nodetest"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
@@ -31,11 +33,10 @@ func TestDatabaseAsPostgreSQL(t *testing.T) {
 	}
 }
 
-// pg_dump copies these definitions, and PostgreSQL would run a part of each comment.
+// pg_dump copies these definitions, and PostgreSQL would run a part of each comment. Only the language auto accepts all.
 func TestDefinitionsHaveNoComments(t *testing.T) {
-	open(t)
-	c := eval.Must(pgconn.Connect(t.Context(), "port=15432 user=postgres sslmode=disable host="+address))
-	defer func() { eval.Check(c.Close(t.Context())) }()
+	e := nodetest.Start(t).Nodes[0].Engine()
+	author, reader := connectAs(t, e, "", dialect.Client{Interface: dialect.Direct}), connect(t, e, "")
 	for _, comment := range []string{"// ; hidden\n", "-- \r; hidden\n", "/* hidden/*.csv */"} {
 		for statement := range strings.Lines(`DROP SCHEMA IF EXISTS app CASCADE
 			CREATE SCHEMA app
@@ -45,12 +46,12 @@ func TestDefinitionsHaveNoComments(t *testing.T) {
 			CREATE INDEX ON app.t ((a @ + 1))
 			CREATE INDEX ON app.t (b) WHERE a @ > 0
 			CREATE VIEW app.v AS SELECT '//' AS kept @ FROM app.t`) {
-			eval.Must(c.Exec(t.Context(), strings.ReplaceAll(statement, "@", comment)).ReadAll())
+			eval.Must(author.run(strings.ReplaceAll(statement, "@", comment)))
 		}
-		rows := eval.Must(c.Exec(t.Context(), `SELECT pg_get_viewdef('app.v'::regclass)
+		got := eval.Must(reader.run(`SELECT string_agg(d, ' ') FROM (SELECT pg_get_viewdef('app.v'::regclass) AS d
 			UNION ALL SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef UNION ALL SELECT pg_get_constraintdef(oid) FROM pg_constraint
-			UNION ALL SELECT concat(pg_get_indexdef(indexrelid), indexprs, indpred) FROM pg_index`).ReadAll())[0].Rows
-		if got := fmt.Sprintf("%s", rows); strings.Contains(got, "hidden") || !strings.Contains(got, "'//' AS kept FROM") {
+			UNION ALL SELECT concat(pg_get_indexdef(indexrelid), indexprs, indpred) FROM pg_index) t`))
+		if strings.Contains(got, "hidden") || !strings.Contains(got, "'//' AS kept FROM") {
 			t.Errorf("the definitions are %q", got)
 		}
 	}

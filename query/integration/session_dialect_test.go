@@ -50,7 +50,6 @@ var probes = map[dialect.Rule]probe{
 
 	dialect.SQLDefinitionsFirst: {oneRow + "; CREATE VIEW #v AS SELECT * FROM #", "DROP TABLE #", "", "^2BP01", "^DROP"},
 	dialect.Transactional:       {"", plainTable, describe, "mixed_reads", "CREATE TABLE"},
-	dialect.TransactionalDDL:    {"BEGIN; " + plainTable + "; ROLLBACK", "SELECT 'kept' FROM (SELECT count(*) FROM #) t", "", "does not exist", "kept"},
 	dialect.StrictWrites: {oneRow, "INSERT INTO # (k, v) VALUES (1, 2); UPDATE # USING TTL 900 SET v = 3 WHERE k = 2",
 		showRows, "^23505.*; 1=1$", "; 1=2 2=3$"},
 	dialect.MovableKeys:    {oneRow, "UPDATE # SET k = 2 WHERE k = 1", showRows, "2=1", "1=1"},

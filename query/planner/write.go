@@ -29,7 +29,6 @@ func (st *Statement) planWrite() (*plan.Plan, error) {
 	var refusal error
 	if bad != nil || !preferSQL || mayBeCQL(parsed.Write) {
 		p, refusal = st.asCQL(syntax.NameMarkers(st.Text))
-		preferSQL = preferSQL || refusal == nil && p.QuotesMicros // in release 0.6.0, only SQL could read that
 		if refusal == nil && (bad != nil || !preferSQL || sql.MeansTheSame(parsed.Write, p) && fault.CQLWrites.Take()) ||
 			m.Err() != nil {
 			return p, refusal

@@ -45,9 +45,13 @@ func (b *binder) widened(name string, args []*eval.Expr) {
 	if !arithmetic[name] {
 		return
 	}
+	keepsReal := dialect.PostgresCasts
+	if name == "sum" && b.written == nil { // The sum is a result, and is not stored.
+		keepsReal = dialect.PostgresTypes
+	}
 	for i, e := range args {
 		switch kind := e.Type.Kind; {
-		case kind == types.Float && !b.has(dialect.PostgresCasts):
+		case kind == types.Float && !b.has(keepsReal):
 			args[i] = b.convert(e, double)
 		case name != "sum" && !b.has(dialect.PostgresTypes) && (kind == types.Tinyint || kind == types.Smallint || kind == types.Int):
 			args[i] = b.convert(e, bigint)

@@ -97,7 +97,6 @@ func acceptsLiteral(t *types.Type, kind cql.ConstantKind) bool {
 // finishMicros completes x, which is the literal e of a database's timestamp. As in SQL, a time without an offset is in
 // the session's time zone.
 func (p *Plan) finishMicros(x *Expr, e *cql.Constant) {
-	p.QuotesMicros = p.QuotesMicros || e.Type == cql.String
 	if _, err := strconv.ParseInt(e.Text, 10, 64); err == nil {
 		p.millis = cmp.Or(p.millis, CheckMicros(x.Name, x.Type, x.Value))
 	}
