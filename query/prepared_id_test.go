@@ -88,8 +88,9 @@ func TestPagingStateNoticesOtherColumns(t *testing.T) {
 func TestStatementWarnsOnceForAConnection(t *testing.T) {
 	_, n, s := smallTable(t)
 	e := restarted(n)
-	must(t, e, s, "CREATE TABLE urls (k text PRIMARY KEY) WITH ordered = true")
-	for text, want := range map[string]int{"SELECT k FROM urls WHERE token(k) > 0 LIMIT 9": 1, "SELECT count(*) FROM t": 3} {
+	must(t, e, s, "CREATE TABLE samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) "+
+		"WITH series = {}")
+	for text, want := range map[string]int{"SELECT count(*) FROM samples WHERE tags = {'a': 'b'}": 1, "SELECT count(*) FROM t": 3} {
 		p, got := testParams(), 0
 		p.Warned = new(Warned)
 		for range 3 {

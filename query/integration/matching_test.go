@@ -17,7 +17,8 @@ func startMatching(t *testing.T, script string, with ...nodetest.Option) twoClie
 }
 
 func TestAnIndexDecidesWhichTextMatches(t *testing.T) {
-	const folded, words = " USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}", " USING 'SASIIndex' WITH OPTIONS = {'analyzed': 'true'}"
+	const folded = " USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}"
+	const words = " USING 'SASIIndex' WITH OPTIONS = {'analyzed': 'true'}"
 	c := startMatching(t, `CREATE TABLE ks.t (k int PRIMARY KEY, nick text, body text, path text);
 		INSERT INTO ks.t (k, nick, body, path) VALUES (1, 'Ann', 'my sound card', 'a_b');
 		INSERT INTO ks.t (k, nick, body, path) VALUES (2, 'ann', 'card of sound', 'axb');

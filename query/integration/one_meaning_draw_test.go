@@ -38,8 +38,10 @@ type drawnType struct {
 }
 
 var (
-	drawnText = drawnType{"text", []string{"'Ann'", "'ann'", "'Änn'", "'a_n'", "'a%n'", `'a\n'`, "'ann,bob'", "'Sound cards'", "'the card, sound'"}, true}
-	patterns  = []string{"'ann'", "'an%'", "'%NN'", "'%n%'", "'a_n'", "'a%n'", `'a\_n'`, "'sound card'", "'card%'", "'bob'", "'%'"}
+	drawnText = drawnType{"text", []string{
+		"'Ann'", "'ann'", "'Änn'", "'a_n'", "'a%n'", `'a\n'`, "'ann,bob'", "'Sound cards'", "'the card, sound'",
+	}, true}
+	patterns = []string{"'ann'", "'an%'", "'%NN'", "'%n%'", "'a_n'", "'a%n'", `'a\_n'`, "'sound card'", "'card%'", "'bob'", "'%'"}
 
 	drawnTypes = []drawnType{
 		{"int", []string{"-1", "0", "1", "2"}, true},
@@ -176,7 +178,9 @@ func createIndex(column, kind string) string {
 
 // firstIndexes returns the indexes that the table has before its rows. One text always has one with a say in what matches.
 func (d *drawnTable) firstIndexes() []string {
-	list := []string{createIndex("t", oneOf(d.Rand, textIndexes)), createIndex("u", oneOf(d.Rand, slices.Concat(textIndexes, plainIndexes)))}
+	list := []string{
+		createIndex("t", oneOf(d.Rand, textIndexes)), createIndex("u", oneOf(d.Rand, slices.Concat(textIndexes, plainIndexes))),
+	}
 	return list[:1+d.IntN(2)]
 }
 

@@ -19,7 +19,6 @@ import (
 
 	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/loopback"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -144,7 +143,7 @@ type meanings struct {
 }
 
 func startMeanings(t *testing.T) *meanings {
-	host := loopback.Or(address)
+	host := address
 	free, err := net.Listen("tcp", host+":0")
 	if err != nil {
 		t.Fatal(err)
@@ -155,9 +154,10 @@ func startMeanings(t *testing.T) *meanings {
 	db.Exec("CREATE KEYSPACE ks; CREATE SCHEMA s; CREATE DATABASE d")
 	m, cql, url := &meanings{T: t, tally: map[string][2]int{}}, db.Hosts()[0], "postgres://app@"+host+":"+port+"/"
 	for _, language := range []string{"auto", "sql"} {
+		shell := wire.ClientOptions{Direct: true, SQLSession: language == "sql"}
 		m.senders = append(m.senders,
 			sender{"driver " + language, false, cqlSender(t, cql, wire.ClientOptions{}, language)},
-			sender{"shell " + language, false, cqlSender(t, cql, wire.ClientOptions{Direct: true, SQLSession: language == "sql"}, language)},
+			sender{"shell " + language, false, cqlSender(t, cql, shell, language)},
 			sender{"HTTP " + language, false, httpSender(t, db.URL(), map[string]string{"language": language})},
 			sender{"psql " + language, false, postgresSender(t, url+"nodedb", language)},
 			sender{"psql inside " + language, true, postgresSender(t, url+"d", language)})
