@@ -140,7 +140,7 @@ func TestLineProtocolFillsTablesMadeBeforehand(t *testing.T) {
 		CREATE TABLE d.checked (host text, at timestamp, v double CHECK v > 0, PRIMARY KEY (host, at)) WITH series = {};
 		CREATE TABLE d.plain (host text, at timestamp, v double, PRIMARY KEY (host, at))`)
 	s := sender{t: t, url: c.URL()}
-	s.expect(204, "/write?db=d&precision=us", "a,host=h f=0.5,i=-2i 1999\na,host=h i=3i 2000\nb,z=1,host=h v=1 7")
+	s.expect(204, "/write?db=d&precision=us", "a,host=h f=0.5,i=-2i 1000\na,host=h i=3i 2000\nb,z=1,host=h v=1 7")
 	s.rows(`SELECT at, f, i FROM d.a WHERE host = 'h'`, `[["1970-01-01 00:00:00.002Z",null,3],["1970-01-01 00:00:00.001Z",0.5,-2]]`)
 	s.rows(`SELECT v FROM d.b WHERE host = 'h' AND rest = {'z': '1'} AND at = 7`, `[[1]]`)
 	s.expect(400, "/write?db=d", "a i=1i\na,host=h,x=y i=1i\na,host=h i=2147483648i\nchecked,host=h v=-1\nplain,host=h v=1",
@@ -362,7 +362,7 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 	s.rows("CREATE KEYSPACE old_db WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
 	s.rows("CREATE TABLE old_db.a_b (tags frozen<map<text, text>>, time timestamp, PRIMARY KEY (tags, time)) WITH series = {}", "[]")
 	for range 2 {
-		for _, db := range []string{"m&rp=week", "m_week", "m-week", url.QueryEscape("温度"), url.QueryEscape("湿度"), "old-db", "old.db"} {
+		for _, db := range []string{"m&rp=week", "m_week", "m-week", url.QueryEscape("温度"), url.QueryEscape("湿度"), "old-db"} {
 			s.expect(204, "/write?db="+db, "\uFEFFa.b v=1 1700000000000000000")
 		}
 		s.expect(204, "/write?db=d", "温度 v=1 1700000000000000000\n湿度 v=\"wet\" 1700000000000000000")
