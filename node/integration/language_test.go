@@ -149,10 +149,10 @@ func TestLanguageOverHTTP(t *testing.T) {
 	db.Exec(languageData)
 	const json, stream, rest = "application/json", "application/x-ndjson", `"page_state":null,"warnings":[],"engine":`
 	for _, c := range [][3]string{
-		{json, `{"cql": "SELECT avg(k) AS a FROM ks.t WHERE k = 1"}`, `[{"a":1}],` + rest + `"cql"`},
+		{json, `{"cql": "SELECT sum(k) AS a FROM ks.t WHERE k = 1"}`, `[{"a":1}],` + rest + `"cql"`},
 		{json, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `[{"a":1.5}],` + rest + `"sql"`},
 		{json, `{"cql": "SELECT k FROM ks.t WHERE v = ?", "params": [1], "language": "sql"}`, `[{"k":2}],` + rest + `"sql"`},
-		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "auto"}`, `cql {"a":1}`},
+		{stream, `{"cql": "SELECT min(k) AS a FROM ks.t", "language": "auto"}`, `cql {"a":1}`},
 		{stream, `{"cql": "SELECT count(*) FROM ks.t"}`, "Aggregation query used without partition key"},
 		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `sql {"a":1.5}`},
 		{json, `{"cql": "SELECT k FROM ks.t", "language": "cql"}`, "use auto or sql"},
@@ -175,27 +175,27 @@ func TestLanguageNeedsSQLEnabled(t *testing.T) {
 	}
 }
 
-func TestWrappedSumsWarn(t *testing.T) {
+func TestSumsThatOverflowFail(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t, nodetest.Nodes(2))
 	db.Exec(languageData)
 	for _, host := range db.Hosts() { // the row with the large list is on another node for one of them
 		c := dial(t, host, true)
 		expect(t, c, [][2]string{
-			{"SELECT sum(v) FROM ks.t", "sum() exceeded the range of int"},
-			{"SELECT JSON sum(big) FROM ks.t", "sum() exceeded the range of bigint"},
+			{"SELECT sum(v) FROM ks.t", "sum() is out of range for type int"},
+			{"SELECT JSON sum(big) FROM ks.t", "sum() is out of range for type bigint"},
 			{"SELECT sum(v), sum(big), avg(big) FROM ks.t WHERE k = 1", "cql int []"},
 			{"SELECT sum(-v) FROM ks.t", "cql int []"}, // exactly the smallest int
 			{"SELECT avg(v), sum(cast(big AS varint)) FROM ks.t", "cql int []"},
 			{"SELECT sum(v) FROM ks.t x", "sql bigint []"},
-			{"SELECT collection_sum(l) FROM ks.t", "collection_sum() exceeded"},
-			{"SELECT max(collection_sum(l)) FROM ks.t x", "collection_sum() exceeded"},
+			{"SELECT collection_sum(l) FROM ks.t", "collection_sum() is out of range"},
+			{"SELECT max(collection_sum(l)) FROM ks.t x", "collection_sum() is out of range"},
 		})
 		st, err := c.Prepare(t.Context(), "SELECT collection_sum(l) FROM ks.t WHERE k = ?")
 		if err != nil {
 			t.Fatal(err)
 		}
-		for k, want := range []string{1: "collection_sum() exceeded", 2: "cql int []"} {
+		for k, want := range []string{1: "collection_sum() is out of range", 2: "cql int []"} {
 			got := outcome(c.Execute(t.Context(), st, &wire.Params{Consistency: 1, Values: [][]byte{{0, 0, 0, byte(k)}}}))
 			if !strings.Contains(got, want) {
 				t.Errorf("row %d: got %s, want %s", k, got, want)
@@ -204,7 +204,7 @@ func TestWrappedSumsWarn(t *testing.T) {
 	}
 }
 
-func TestWrappedSumsWarnInStreams(t *testing.T) {
+func TestSumsThatOverflowFailInStreams(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(languageData)
 	db.Exec(`CREATE TABLE ks.g (p int, g int, c int, v int, PRIMARY KEY (p, g, c));

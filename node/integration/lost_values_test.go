@@ -56,7 +56,7 @@ func TestAKeyOfMillisecondsRefusesFinerTimes(t *testing.T) {
 	}
 	for _, body := range []string{
 		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, ?)", "params": ["#"]}`,
-		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, ?), (2, 0)", "params": ["#"]}`,
+		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, ?), (2, '2024-01-01')", "params": ["#"]}`,
 		`{"cql": "INSERT INTO ks.t JSON '{\"k\": 1, \"at\": \"#\"}'"}`,
 		`{"cql": "BEGIN BATCH INSERT INTO ks.p (k) VALUES ((1, '#')) APPLY BATCH"}`,
 	} {
@@ -70,7 +70,7 @@ func TestAKeyOfMillisecondsRefusesFinerTimes(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, sum, err)
 		}
 	}
-	f.want(t, "SELECT count(*), count(*) FILTER (WHERE at = '2024-01-31 10:00:00') FROM t", "[10|0]")
+	f.want(t, "SELECT count(*), count(*) FILTER (WHERE at = '2024-01-31 10:00:00') FROM t", "[9|0]")
 }
 
 func TestATimeFindsTheRowThatWasWrittenWithIt(t *testing.T) {
@@ -85,6 +85,10 @@ func TestATimeFindsTheRowThatWasWrittenWithIt(t *testing.T) {
 		f.want(t, strings.ReplaceAll(query, "#", "'"+fine+"'"), "["+rows+"] "+quietly)
 		f.want(t, strings.ReplaceAll(query, "#", "$1"), "["+rows+"] "+quietly, []byte(fine))
 	}
+	f.want(t, "CREATE TABLE keys (k int, at timestamp, PRIMARY KEY (k, at))", "<nil>")
+	f.want(t, "INSERT INTO keys (k, at) VALUES (1, date_trunc('milliseconds', timestamptz '"+fine+"'))", quietly)
+	f.want(t, "DELETE FROM keys WHERE k = 1 AND at >= $1", quietly, []byte(fine))
+	f.want(t, "SELECT count(*) FROM keys", "[0]")
 }
 
 func TestADatabaseRefusesMillisecondsButKeepsEarly1970(t *testing.T) {
@@ -124,7 +128,7 @@ func TestOnlyADriversAverageDropsItsFraction(t *testing.T) {
 	f.overHTTP(t, `{"cql": "`+query+` WHERE k IN (?, 2) ALLOW FILTERING", "params": [1]}`, "1.5")
 	f.overHTTP(t, `{"cql": "SELECT JSON avg(n) FROM ks.t"}`, "Write avg(CAST(")
 	var out strings.Builder
-	_, err := unload.Run(t.Context(), unload.Options{To: session.Options{Hosts: f.Hosts()}, Query: query}, &out)
+	_, err := unload.Run(t.Context(), unload.Options{To: session.Options{Hosts: f.Hosts()}, Query: query, Format: "csv"}, &out)
 	if err != nil || !strings.Contains(out.String(), "1.5") {
 		t.Errorf("unload gives %q, %v", out.String(), err)
 	}
@@ -152,18 +156,28 @@ func TestAGeneratedKeyReplacesNoRow(t *testing.T) {
 	f.want(t, "ALTER TABLE t ADVANCE SEQUENCES", "<nil>")
 	f.want(t, "INSERT INTO t (name) VALUES ('new')", "<nil>")
 	f.want(t, "SELECT name, count(*) FROM t GROUP BY name ORDER BY name", "[first|1 given|29 new|1]")
+
+	f.want(t, "CREATE TABLE tr (id serial PRIMARY KEY, name text) WITH transactional_mode = 'full'", "<nil>")
+	f.want(t, "INSERT INTO tr (name) VALUES ('first')", "<nil>")
+	f.want(t, "INSERT INTO tr (id, name) VALUES (2, 'given'), (3, 'given')", "<nil>")
+	f.want(t, "INSERT INTO tr VALUES (DEFAULT, 'x')", duplicate)
+	f.overHTTP(t, `{"cql": "INSERT INTO ks.tr (name) VALUES ('x')"}`, duplicate)
 }
 
 func TestAnInsertNeverMixesItsRows(t *testing.T) {
 	f := enter(t, inKeyspace, "CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY, a text, b text, l list<int>)")
-	const rows, refused = " FROM (VALUES (1, 'z', 'a'), (1, 'a', 'z')) v (k, a, b)", "several rows with the same primary key (k)"
+	const rows, refused = " FROM (VALUES (1, 'z', 'a'), (1, 'a', 'z')) v (k, a, b)", "several rows with the same primary key"
 	f.want(t, "INSERT INTO t (k, a, b) SELECT *"+rows, refused)
 	f.want(t, "INSERT INTO t (k, a, b) SELECT *"+rows+" RETURNING l", refused)
 	f.want(t, "INSERT INTO t (k, l) SELECT k, ARRAY[1]"+rows, refused)
 	f.want(t, "CREATE TABLE u PRIMARY KEY (k) AS SELECT *"+rows, refused)
-	f.want(t, "SELECT * FROM u", "does not exist")
+	f.want(t, "SELECT count(*) FROM u", "[0]")
 	const values = "INSERT INTO ks.t (k, a, b) VALUES (1, 'z', 'a'), (1, 'a', 'z')"
-	f.overHTTP(t, `{"cql": "`+values+`", "timestamp": 1}`, refused)
+	driver, stamped := dial(t, f.Hosts()[0], false), &wire.Params{Consistency: 1, HasTimestamp: true, Timestamp: 1}
+	expect(t, driver, [][2]string{{"SET language = 'sql'", "done"}})
+	if got := outcome(driver.Query(t.Context(), values, stamped)); !strings.Contains(got, refused) {
+		t.Errorf("with a driver's timestamp: %s", got)
+	}
 	f.want(t, "SELECT count(*) FROM t", "[0]")
 
 	f.want(t, values, quietly)

@@ -74,6 +74,7 @@ func TestWarningsOutsideADatabase(t *testing.T) {
 	f.want(t, "SELECT k FROM t WHERE at = $1", "[1] "+quietly, []byte(fine[:len(fine)-3]))
 	f.want(t, "SELECT k FROM t WHERE at < $1", "[] "+quietly, []byte(fine))
 	f.want(t, "SELECT '01:02+03'::timetz", "0A000")
+	f.want(t, "SELECT '{01:02+03}'::timetz[]", "0A000")
 	f.want(t, "SELECT time with time zone '01:02+03'", "ERROR")
 }
 

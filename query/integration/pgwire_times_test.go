@@ -60,15 +60,15 @@ func TestTimeParametersOfWrites(t *testing.T) {
 		return rows
 	}
 	const insert, all = "INSERT INTO e (k, at, length) VALUES (1, $1, $2)", "SELECT at || ' ' || length FROM e"
-	run(insert, []uint32{pgtype.TimestampOID, pgtype.IntervalOID}, "2024-07-01 12:00:00.0019", "-1 day 23:00:00")
+	run(insert, []uint32{pgtype.TimestampOID, pgtype.IntervalOID}, "2024-07-01 12:00:00.001", "-1 day 23:00:00")
 	run(insert, nil, "2024-07-01 12:00:00.002", "5m")
 	if got := run(all, nil); got != "2024-07-01 12:00:00.001+02 -01:00:00;2024-07-01 12:00:00.002+02 00:05:00;" {
 		t.Error(got)
 	}
-	if got := run("SELECT at FROM e WHERE k = 1 AND at >= $1", nil, "2024-07-01 12:00:00.0019"); got != "2024-07-01 12:00:00.002+02;" {
+	if got := run("SELECT at FROM e WHERE k = 1 AND at >= $1", nil, "2024-07-01 12:00:00.0029"); got != "2024-07-01 12:00:00.002+02;" {
 		t.Error(got)
 	}
-	run("DELETE FROM e WHERE k = 1 AND at >= $1", nil, "2024-07-01 12:00:00.0019")
+	run("DELETE FROM e WHERE k = 1 AND at >= $1", nil, "2024-07-01 12:00:00.0029")
 	if got := run(all, nil); got != "2024-07-01 12:00:00.001+02 -01:00:00;" {
 		t.Error(got)
 	}

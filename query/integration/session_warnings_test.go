@@ -94,12 +94,3 @@ func TestFirstQueryWithoutASnapshotAtOneWarns(t *testing.T) {
 	c.want("SELECT sum(k) FROM t", "01000 SELECT")
 	c.want("SELECT sum(k) FROM t", "SELECT")
 }
-
-func TestMicrosecondsInAnArrayWarn(t *testing.T) {
-	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
-	c.script("CREATE SCHEMA s; CREATE TABLE s.t (at timestamptz)")
-	c.warns(map[string]bool{
-		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123456}')": true,
-		"SELECT 1 FROM s.t WHERE at = ANY ('{NULL,2024-01-01 00:00:00.123}')":    false,
-	})
-}

@@ -198,7 +198,7 @@ func TestMarkersAndKeys(t *testing.T) {
 	c.fill(100, 10)
 	c.refuses("SELECT * FROM t x", nil, "allow_filtering")
 	p, err := c.Engine().Prepare(t.Context(), &c.session, "SELECT c FROM t x WHERE k = ? AND c > :low AND s LIKE ? ORDER BY c LIMIT ?", "")
-	if err != nil || fmt.Sprint(p.Markers) != "[{  p1 int 0} {  low int 0} {  p3 text 0} {  p4 bigint 0}]" {
+	if err != nil || fmt.Sprint(p.Markers) != "[{  p1 int 0 } {  low int 0 } {  p3 text 0 } {  p4 bigint 0 }]" {
 		t.Fatal(p, err)
 	}
 	params := c.params

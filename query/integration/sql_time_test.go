@@ -51,8 +51,8 @@ func TestFinerTimesStillSelectKeys(t *testing.T) {
 	c.must("CREATE TABLE e (k int, at timestamp, PRIMARY KEY (k, at))")
 	c.must("INSERT INTO e (k, at) SELECT 1, timestamptz '2024-01-31 09:00Z' + n * interval '1 ms' FROM generate_series(0, 99) n")
 	for condition, want := range map[string]string{
-		"at >= '2024-01-31 10:00:00.0975'":                                "2",
-		"at < timestamp '2024-01-31 10:00' + interval '2500 us'":          "3",
+		"at >= '2024-01-31 10:00:00.0975'":                                "3",
+		"at < timestamp '2024-01-31 10:00' + interval '2500 us'":          "2",
 		"at = timestamptz '2024-01-31 10:00:00.001' + interval '1000 us'": "1",
 	} {
 		text := "SELECT count(*) FROM e WHERE k = 1 AND " + condition

@@ -69,3 +69,19 @@ func HasMicroseconds(t *types.Type, value []byte) bool {
 	}
 	return false
 }
+
+// roundsBounds reports whether a time is rounded as in a write before an expression is compared with it. It then finds
+// the row that was written with it.
+func (b *binder) roundsBounds(e *eval.Expr) bool {
+	if e.Type.Kind != types.Timestamp || e.Fixed() {
+		return false
+	}
+	for _, s := range b.Scans {
+		i := slices.IndexFunc(s.Selectors, func(c Selector) bool { return c.Expr.Equal(e) })
+		if i >= 0 {
+			c, ok := s.Table.Column(s.Selectors[i].Name)
+			return !ok || !plan.DeclaresPrecision(c)
+		}
+	}
+	return true
+}

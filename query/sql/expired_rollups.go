@@ -120,6 +120,9 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 			r.First, r.Last = max(r.First, first), min(r.Last, last)
 		}
 	}
+	isRolledUp := func(tick int64) bool {
+		return series.Cutoff()-series.Ticks(series.KeepRollup) <= tick && tick < series.Cutoff()
+	}
 	switch step := series.Ticks(series.Rollup); {
 	case r.First >= series.Cutoff() || r.First > r.Last:
 	case s.ofDelete:
@@ -128,7 +131,7 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	case !s.withRollups:
 		return eval.Must(plan.CheckExpired(s.Table, r.First, r.Last))
-	case r.First != math.MinInt64 && r.First%step != 0, r.Last < series.Cutoff() && (r.Last+1)%step != 0:
+	case isRolledUp(r.First) && r.First%step != 0, isRolledUp(r.Last) && (r.Last+1)%step != 0:
 		eval.FailAs(sqlstate.FeatureNotSupported, "a bound of the time divides a step of the rollups of %s, whose points "+
 			"have expired: put the bounds on multiples of %[2]s, as with time_bucket('%[2]s', …)",
 			s.Title(), s.Table.Options.Map("series")["rollup"])

@@ -179,10 +179,10 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 // timeCast binds a cast to a type of time that has a precision or fields. It returns nil for other casts.
 func (b *binder) timeCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	t := sqlTypes[e.Text]
-	if e.Text == "timetz" {
+	if stored := len(b.within) > 0 || b.inSchema; strings.HasPrefix(e.Text, "timetz") && !stored {
 		eval.FailAs(sqlstate.FeatureNotSupported, "type timetz is not supported: use timestamptz, or time without an offset")
 	}
-	if e.Text == "time" {
+	if e.Text == "time" || e.Text == "timetz" { // a text of an earlier release drops the offset
 		t = types.TimeType
 	}
 	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresTypes) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
@@ -289,7 +289,6 @@ func (b *binder) typeTimeOperand(op string, args []*eval.Expr) {
 
 // compareTimes compares a column of timestamps or dates with values that are fixed and may be finer. It rounds those
 // values and leaves the column as it is, so that the comparison can still select a range of keys or skip blocks.
-// For a column of milliseconds it rounds as a write does, so a value finds the row that was written with it.
 func (b *binder) compareTimes(op string, args []*eval.Expr) *eval.Expr {
 	if len(args) == 2 && args[0].Fixed() && !args[1].Fixed() && op != "IN" && op != "nullif" {
 		if op == "<>" || op == "SAME" {
@@ -301,19 +300,16 @@ func (b *binder) compareTimes(op string, args []*eval.Expr) *eval.Expr {
 	if fine == nil {
 		return nil
 	}
-	column, exact := args[0], true
+	column, exact, rounds := args[0], true, b.roundsBounds(args[0])
 	floors, ceilings := []*eval.Expr{column}, []*eval.Expr{column}
 	for i := 1; i < len(args); i++ {
 		args[i] = b.convert(args[i], fine)
 		floor, ceiling := eval.Bracket(args[i], column.Type)
-		if e := args[i]; column.Type.Kind == types.Timestamp {
-			whole := e.Op == eval.OpValue && e.Value.I[0]%1000 == 0
-			if whole || e.Op == eval.OpValue && !column.Fixed() {
-				floor = eval.Constant(column.Type, e.Value.Stored().Value(0))
-			}
-			if whole || !column.Fixed() {
-				ceiling = floor
-			}
+		if e := args[i]; e.Op == eval.OpValue && column.Type.Kind == types.Timestamp && (rounds || e.Value.I[0]%1000 == 0) {
+			floor = eval.Constant(column.Type, e.Value.Stored().Value(0))
+			ceiling = floor
+		} else if rounds {
+			ceiling = floor
 		}
 		floors, ceilings, exact = append(floors, floor), append(ceilings, ceiling), exact && floor == ceiling
 	}
@@ -358,7 +354,7 @@ func (b *binder) inTimes(e *syntax.Expr, value, array *eval.Expr) *eval.Expr {
 	if e.Text != "ANY" || e.Operator != "=" || fine == nil || !array.Fixed() || !array.Type.Equal(types.NewArray(fine)) {
 		return nil
 	}
-	if value.Type.Kind == types.Timestamp {
+	if b.roundsBounds(value) {
 		return eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type)))
 	}
 	return b.function("AND", eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),

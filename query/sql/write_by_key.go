@@ -52,7 +52,7 @@ func (b *writeBinder) byKey() bool {
 	for _, v := range values {
 		if v.column.Kind >= schema.Static {
 			s.Values = append(s.Values, k.assigned(v.Expr, v.column))
-		} else if x := k.expr(v.Expr); !b.comparesAsStored(x, v.Expr, v.column) || !b.namesSameRows(x, v) {
+		} else if x := k.expr(v.Expr); !b.comparesAsStored(x, v.Expr, v.column) || v.hasPrecision() || !b.namesSameRows(x, v) {
 			return false
 		} else if st.Kind == "UPDATE" && !exact { // it creates its row
 			s.Values = append(s.Values, b.keyValue(b.exactTime(x, v.column), v.op, v.column))
@@ -180,6 +180,11 @@ func (b *writeBinder) skipNulls(input operators.Node, written []keyedValue, valu
 		}
 	}
 	return input
+}
+
+// hasPrecision reports a condition on a timestamp that only a query compares with all digits.
+func (v keyedValue) hasPrecision() bool {
+	return v.column.Type.Kind == types.Timestamp && plan.DeclaresPrecision(v.column)
 }
 
 func isRange(op string) bool { return op != "=" && op != "IN" && op != "CONTAINS" }
@@ -353,6 +358,11 @@ func MeansTheSame(st *syntax.Write, p *plan.Plan) bool {
 	return !slices.ContainsFunc(conjunctsOf(st.Where), func(e *syntax.Expr) bool {
 		if e.Kind != syntax.Call || len(e.Args) < 2 {
 			return true
+		}
+		if key := e.Args[0]; key.Kind == syntax.Name {
+			if c, ok := w.Table.Column(key.Path[0]); ok && (keyedValue{column: c}).hasPrecision() {
+				return true // CQL would drop the microseconds
+			}
 		}
 		if e.Text == "CONTAINS" { // key IN $1
 			return !compares(e.Args[1], e.Args[0])

@@ -161,26 +161,6 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 	return at, err == nil
 }
 
-// LeavesOut reports whether a written row has a value that cannot be in the view's key, because it is empty or too long.
-func (v *View) LeavesOut(base *Table, key []byte, written row.Entry, now int64) bool {
-	doubtful := func(name string) bool {
-		c := base.byName[name]
-		if c.Kind != Regular {
-			return false
-		}
-		cell, ok := row.View(written.Fragment).Find(c.ID)
-		size := len(cell.Value) + len(key) + len(written.Clustering)
-		return ok && cell.LiveAt(now) && (len(cell.Value) == 0 || size > MaxKey/2)
-	}
-	if v.OfItems() || !slices.ContainsFunc(v.PartitionKey, doubtful) && !slices.ContainsFunc(v.Clustering, doubtful) {
-		return false
-	}
-	unfiltered := *v
-	unfiltered.Where = nil
-	_, placed := unfiltered.Of(base).Place(key, written.Clustering, written.Fragment, now)
-	return !placed
-}
-
 // BaseToken gives the token of all rows in a partition of the view t, where its key has all columns of the base table's.
 func (t *Table) BaseToken(key []byte) (vnodes.Token, bool) {
 	values, err := t.SplitPartitionKey(nil, key)

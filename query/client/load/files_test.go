@@ -160,7 +160,7 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "ignored: id"},
 	{"a list in one line", `{"id": 7, "items": [{"n": 1}]}`, "format=ndjson", `id int,items text|7,'[{"n": 1}]'`, ""},
 	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at", "",
-		"line 3 (at = '2024-03-01 10:00:00.123+0000') has the same primary key as an earlier row"},
+		"line 2, column at: the column keeps milliseconds"},
 	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the same primary key as an earlier row"},
 	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the same primary key as an earlier row"},
 	{"no such key", "k\n1\n", "key=x", "", `"x" is not in the file`},
@@ -263,11 +263,11 @@ func TestDataAboveTheHeader(t *testing.T) {
 }
 
 func TestOverwrittenAndRounded(t *testing.T) {
-	s := newServer(t, "at partition_key timestamp", "d regular double", "f regular float", "l regular list<float>")
-	const file = "at,d,f,l\n" +
-		"2024-03-01T10:00:00.123456Z,0.10000000000000001,0.1,[0.5]\n" +
-		"2024-03-01T10:00:00.123000Z,9007199254740993,16777217,\"[1, 0.123456789012]\"\n" +
-		"2024-03-01T10:00:01Z,1e-999,1e10,\n"
+	s := newServer(t, "k partition_key int", "at regular timestamp", "d regular double", "f regular float", "l regular list<float>")
+	const file = "k,at,d,f,l\n" +
+		"1,2024-03-01T10:00:00.123456Z,0.10000000000000001,0.1,[0.5]\n" +
+		"1,2024-03-01T10:00:00.123000Z,9007199254740993,16777217,\"[1, 0.123456789012]\"\n" +
+		"2,2024-03-01T10:00:01Z,1e-999,1e10,\n"
 	sum := mustLoad(t, options(t, s, file), 3, 0)
 	notes := strings.Join(sum.Notes, "\n")
 	for _, want := range []string{"at: 1 value lost", "d: 2 values lost", "16777217 (line 3) is stored as", "l: 1 value",

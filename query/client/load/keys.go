@@ -171,6 +171,8 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 			return nil
 		case err != nil:
 			return err
+		case bad != nil && bad.reason == finerKey:
+			return fmt.Errorf("line %d, column %s: %s", bad.line, bad.column, finerKey)
 		case bad == nil && keys.add(w, stmt):
 			return fmt.Errorf("the row in %s has the same primary key as an earlier row once stored, and would "+
 				"overwrite that row: add a column to --key (%s), or omit --key to number the rows%s",

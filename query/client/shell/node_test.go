@@ -40,9 +40,9 @@ func TestOnANode(t *testing.T) {
 		INSERT INTO ks.t (k, n) VALUES (2, 5);
 		CREATE VIEW ks.v AS SELECT k AS renamed FROM ks.t;`)
 	for _, c := range []struct{ language, script, want string }{
-		{"auto", "SELECT avg(k) AS a FROM ks.t", "a\r\n1\r\n"},
+		{"auto", "SELECT avg(k) AS a FROM ks.t", "a\r\n1.5\r\n"},
 		{"sql", "SELECT avg(k) AS a FROM ks.t", "a\r\n1.5\r\n"},
-		{"sql", "\\language auto\nSELECT avg(k) AS a FROM ks.t", "a\r\n1\r\n"},
+		{"sql", "\\language auto\nSELECT sum(k) AS a FROM ks.t WHERE k = 9", "a\r\n0\r\n"},
 		{"sql", "SELECT k FROM ks.t WHERE n = 5; COPY ks.t TO STDOUT", "k\r\n2\r\n" + onNode(t, db, Options{Execute: "COPY ks.t TO STDOUT"})},
 		{"auto", `\d`, "keyspace,name,type,kind,options\r\nks,t,table,plain,\"\"\r\nks,v,view,\"\",\"\"\r\n"},
 		{"auto", `\dt KS`, "keyspace,name,type,kind,options\r\nks,t,table,plain,\"\"\r\n"},

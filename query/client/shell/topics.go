@@ -161,10 +161,10 @@ GROUP BY item ORDER BY revenue DESC LIMIT 5;`,
 		`\language auto     CQL answers what it can, and SQL the rest (the default)
 \language sql      queries, writes and schema changes are PostgreSQL's`,
 		`SET language = 'sql';
-SELECT avg(id) FROM customers;
+SELECT sum(id) FROM customers;
 SET language = 'auto';`,
-		"The engines differ. In CQL the average of integers is an integer, and a sum wraps around when it " +
-			"overflows. In SQL the average is a double, and UPDATE and DELETE accept any WHERE clause. " +
+		"The engines differ. In CQL a sum has the type of its column, and fails if it overflows that. " +
+			"In SQL a sum is wider, and UPDATE and DELETE accept any WHERE clause. " +
 			"With auto, the shell asks before it runs one that has no complete primary key; with sql, one without WHERE.\n" +
 			"CQL always answers SELECT JSON, PER PARTITION LIMIT and ANN OF. The line below a result names the engine."},
 	{"BEGIN", "a SQL transaction",

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -240,8 +241,11 @@ func (a *answer) error(e *wire.Error) {
 	case wire.CodeFunctionFailure:
 		extra = fmt.Sprintf(" (%s.%s %v)", e.Keyspace, e.Function, e.ArgTypes)
 	}
-	a.line("error 0x%04X%s %s", int32(e.Code), extra, e.Message)
+	a.line("error 0x%04X%s %s", int32(e.Code), extra, failedNode.ReplaceAllString(e.Message, "(NODE;"))
 }
+
+// failedNode is the address of a replica in an error, which differs from run to run.
+var failedNode = regexp.MustCompile(`\([0-9.]+;`)
 
 func (a *answer) prepared(st *wire.Prepared) {
 	text := "bind " + describe(st.Markers)

@@ -19,9 +19,8 @@ var purposes = []purpose{
 	{reason: "sql", statement: regexp.MustCompile(`^SELECT `), cassandra: regexp.MustCompile(`(?m)^error 0x2[02]00 `), nodedb: regexp.MustCompile(`(?m)^\.: `)}, // its columns are of no table
 	{reason: "own-views", cassandra: regexp.MustCompile(`(?m)^warning: Materialized views are experimental`), nodedb: regexp.MustCompile(`^(CREATED TABLE|ok)`)},
 	{reason: "integer-overflow", cassandra: regexp.MustCompile(`(?m)^ok$|^\(\d+\)$`), nodedb: regexp.MustCompile(`(?m)^error 0x2200 .*Integer overflow: `)},
-	{reason: "large-rounding", statement: regexp.MustCompile(`round\(`), cassandra: regexp.MustCompile(`2\.147483|9\.223372`), nodedb: regexp.MustCompile(`(?m)^\(\d+\)$`)},
-	{reason: "finer-keys", cassandra: regexp.MustCompile(`(?m)^ok$`), nodedb: regexp.MustCompile(`keeps milliseconds, and is part of`)},
-	{reason: "view-keys", nodedb: regexp.MustCompile(`cannot be a key of materialized view`)},
+	{reason: "integer-overflow", nodedb: regexp.MustCompile(`(?m)^error 0x1500 .*integer overflow: `)},
+	{reason: "large-rounding", statement: regexp.MustCompile(`round\(`), cassandra: regexp.MustCompile(`2147483[56]|9\.223372|NaN`), nodedb: regexp.MustCompile(`(?m)^\(\d+\)$`)},
 	{reason: "legacy-timeuuid", cassandra: regexp.MustCompile(`LegacyTimeUUIDType`)},
 	{reason: "exact-decimals", statement: regexp.MustCompile(`(bigint1 . decimal1|decimal1 . bigint1)`)},
 	{reason: "lexer", cassandra: regexp.MustCompile(`^error 0x2000 line \d+:\d+ mismatched character`)},

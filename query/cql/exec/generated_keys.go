@@ -14,7 +14,7 @@ import (
 
 // An INSERT into a plain table overwrites the row with its key. A client that lets a sequence choose the key means a new
 // row, but another client may have written a row with that number. So such an INSERT reads its row first. The read is
-// no part of a transaction, and does not see a concurrent write.
+// no part of a transaction, and does not see a concurrent write. On a transactional table, the INSERT is strict instead.
 
 // maxKeyReads is how many of those reads of one request run at a time.
 const maxKeyReads = 32

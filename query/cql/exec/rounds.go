@@ -84,10 +84,12 @@ func (r *request) steps(dst []step, w *plan.Write, own int64) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules := r.rulesOf(w)
+	rules.strict = rules.strict || w.GeneratesKey && w.If == nil
 	rows, deleted, err := r.rowsNamed(w)
 	for i := 0; i < len(partitions) && err == nil; i++ {
 		dst = append(dst, step{
-			w: w, env: r.env, partition: partitions[i], rows: rows, own: own, rowRules: r.rulesOf(w), deleted: deleted,
+			w: w, env: r.env, partition: partitions[i], rows: rows, own: own, rowRules: rules, deleted: deleted,
 		})
 		err = r.env.Retain(stepBytes + len(rows)*memberBytes)
 	}

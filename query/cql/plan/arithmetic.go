@@ -63,23 +63,18 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 		return nil, at(e, "the '%c' operation is not supported between %s and %s", e.Op, cql.ColumnName(e.Left), cql.ColumnName(e.Right))
 	}
 	x.Func = &Function{Name: x.Name, Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
-		if isBounded(left.Type) && isBounded(right.Type) {
-			if err := x.checkOperation(e.Op, types.Integer(args[0]), types.Integer(args[1])); err != nil {
-				return nil, err
-			}
-		}
 		mark := env.Scratch.Used()
 		if err := env.Charge(len(args[0]) + len(args[1])); err != nil { // texts are joined
 			return nil, err
 		}
 		v, err := operate(env, args[0], args[1])
 		env.Scratch.ReleaseTo(mark)
-		if err != nil {
+		if err != nil && !isOverflow(err) {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sthe operation '%s %c %s' failed: %v", where(x.at), left.Type, e.Op, right.Type, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", operatorNames[e.Op], []string{left.Type.String(), right.Type.String()}
 			return nil, withMathReason(failed, err)
 		}
-		return v, nil
+		return v, err
 	}}
 	return x, nil
 }
@@ -92,7 +87,13 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 	case rank(a) > 0 && rank(b) > 0:
 		t := resultType(a, b)
 		x.Type = unitOfResult(t, op, a, b)
-		return func(_ *Env, l, r []byte) ([]byte, error) { return calculate(op, t, widen(a, l), widen(b, r)) }
+		return func(_ *Env, l, r []byte) ([]byte, error) {
+			left, right := widen(a, l), widen(b, r)
+			if err := x.checkOperation(op, left.i, right.i); err != nil {
+				return nil, err
+			}
+			return calculate(op, t, left, right)
+		}
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
 		return shiftOperator(x, op, a)
 	case op == '+' && a.IsText() && b.IsText():

@@ -15,10 +15,16 @@ import (
 // would make one row of several, so a write of such digits to a key is refused. Whoever converts a client's time to
 // milliseconds checks it: the compiler a literal, and the protocol's server a bind parameter (ColumnSpec.ExactFor).
 
-// NeedsExactTimes reports whether a column keeps milliseconds and tells rows apart. A column with a declared precision
-// has asked for rounding.
+// DeclaresPrecision reports a column such as timestamp(3). As in PostgreSQL, it rounds what is written, also in a key,
+// and is compared with all digits of a value.
+func DeclaresPrecision(c *schema.Column) bool {
+	_, modifiers, _ := c.TypeName()
+	return len(modifiers) > 0
+}
+
+// NeedsExactTimes reports whether a column keeps milliseconds and tells rows apart.
 func NeedsExactTimes(t *schema.Table, c *schema.Column) bool {
-	if !c.Type.Contains(types.Timestamp) || c.HasLimit() {
+	if !c.Type.Contains(types.Timestamp) || DeclaresPrecision(c) {
 		return false
 	}
 	covers := func(x *schema.Index) bool { return slices.Contains(x.Unique.Columns, c.Name) }

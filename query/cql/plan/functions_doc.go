@@ -18,8 +18,8 @@ var functionDocs = []FunctionTopic{
 		{"count(value) → bigint", "Number of non-null values. `count(*)` counts rows."},
 		{"min(value) → same type", "Smallest value."},
 		{"max(value) → same type", "Largest value."},
-		{"sum(number) → same type", "Sum. An integer sum wraps around on overflow; cast to `bigint` or `varint` first."},
-		{"avg(number) → same type", "Mean. The mean of integers is truncated; cast to `double` first."},
+		{"sum(number) → same type", "Sum. An overflow is an error; cast to `bigint` or `varint` first."},
+		{"avg(number) → same type", "Mean. For drivers, the mean of integers is truncated; cast to `double` first."},
 	}},
 	{"Tokens and cell metadata", "", []FunctionDoc{
 		{"token(partition_key, …) → bigint", "Murmur3 token of a partition key, with one argument for each of its columns. In an ordered table it is the beginning of the key."},

@@ -20,6 +20,8 @@ func overflow(e *Expr, operation string, t *types.Type, advice string) error {
 		place, operation, t, advice).WithState(sqlstate.NumericValueOutOfRange)
 }
 
+func isOverflow(err error) bool { return sqlstate.Of(err) == sqlstate.NumericValueOutOfRange }
+
 // isBounded reports an integer type of at most 64 bits.
 func isBounded(t *types.Type) bool { return rank(t) > 0 && rank(t) <= rank(types.BigintType) }
 
@@ -50,7 +52,7 @@ func (e *Expr) checkOperation(op byte, a, b int64) error {
 		return nil
 	}
 	if v, err := integers(op, a, b); err == nil && (exceeds64Bits(op, a, b, v) || !fitsInteger(t, v)) {
-		return overflow(e, "'"+e.Func.Name+"'", t, "Convert an operand first, with CAST(… AS "+widerType(t)+")")
+		return overflow(e, "'"+e.Func.Name+"'", t, "Use a wider type, as with CAST(… AS "+widerType(t)+")")
 	}
 	return nil
 }

@@ -295,10 +295,10 @@ func (c *compiler) adjusted(a *cql.Assignment, col *schema.Column) (*Expr, error
 			return nil, nil
 		}
 		result, err := operate(env, args[0], args[1])
-		if err != nil {
+		if err != nil && !isOverflow(err) {
 			return nil, v.Errorf("The operation %s %c value failed: %v", col.Name, op, err)
 		}
-		return result, nil
+		return result, err
 	}}
 	return x, nil
 }
