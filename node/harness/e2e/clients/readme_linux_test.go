@@ -95,7 +95,7 @@ func TestNetworksFromTheReadme(t *testing.T) {
 	_, text, _ := strings.Cut(strings.ReplaceAll(string(readme), "10.0.0.", "10.9.1."), "## Run it on three machines")
 	text, program, _ := strings.Cut(text, "```python\n")
 	program, _, _ = strings.Cut(program, "```")
-	lines := regexp.MustCompile(`(?m)^nodedb .*`).FindAllString(text, -1)
+	lines := regexp.MustCompile(`(?m)^nodedb (cert|start|shell) .*`).FindAllString(text, -1)
 	if len(lines) != 5 {
 		t.Fatalf("the README has the commands %q", lines)
 	}

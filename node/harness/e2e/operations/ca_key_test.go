@@ -77,7 +77,7 @@ func TestOneFileSecuresACluster(t *testing.T) {
 	give(added)
 	e2e.Start(t, c.Cluster, added)
 	clients.more()
-	run("4 nodes", "backup", t.TempDir(), e2e.HostFlag(added))
+	run("", "shell", added.CQL(), "-e", "CONSISTENCY ALL; SELECT * FROM s.t")
 	e2e.Operate(t, 1, "unknown authority", "status", e2e.HostFlag(added), "--ca-key", first)
 	for _, n := range c.Nodes {
 		if strings.Contains(e2e.ReadLog(t, n), "the password ") {
