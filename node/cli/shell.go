@@ -30,7 +30,7 @@ func ShellCommand() *cli.Command {
 			databaseFlag(),
 			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and exit"},
 			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
-			&cli.BoolFlag{Name: "stop-on-error", Usage: "end a script at its first error, as \\set ON_ERROR_STOP does"},
+			&cli.BoolFlag{Name: "continue-on-error", Usage: "go on after a failed statement; by default, a script ends there"},
 			&cli.StringFlag{Name: "set", Aliases: []string{"v", "variable"},
 				Usage: "set a variable, given as `NAME=VALUE`, which statements use as :'NAME'; can be repeated"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
@@ -68,7 +68,7 @@ func runShell(c *cli.Context) error {
 		AwaitsLongWork: !c.IsSet("request-timeout"),
 		Stdin:          os.Stdin, Stdout: stdout, Stderr: stderr, StdinTerminal: terminal(os.Stdin), StdoutTerminal: terminal(stdout),
 		StderrTerminal: terminal(stderr), NoColor: os.Getenv("NO_COLOR") != "", Version: version(), Language: c.String("language"),
-		Database: databaseOf(c), StopOnError: c.Bool("stop-on-error"), Variables: map[string]string{},
+		Database: databaseOf(c), ContinueOnError: c.Bool("continue-on-error"), Variables: map[string]string{},
 	}
 	for _, f := range occurrences(c, "set") {
 		name, value, ok := strings.Cut(f.value, "=")

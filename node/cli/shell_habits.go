@@ -22,7 +22,8 @@ var foreignShellFlags = []struct{ names, advice string }{
 	{"l list", `use -e "SHOW DATABASES"`},
 	{"o output tee", `use -e '\o FILE' before the statements`},
 	{"1 single-transaction", "use -e BEGIN -f FILE -e COMMIT, with -d DATABASE or --language sql"},
-	{"bail abort-source-on-error", "use --stop-on-error"},
+	{"bail abort-source-on-error stop-on-error", "leave it out, because a script ends at its first error"},
+	{"force", "use --continue-on-error"},
 	{"csv A t F B N batch no-align tuples-only skip-column-names noheader", "use --format csv"},
 	{"x E expanded vertical line", "use --format vertical"},
 	{"markdown H html", "use --format markdown"},
@@ -30,7 +31,7 @@ var foreignShellFlags = []struct{ names, advice string }{
 	{"no-color", "set the environment variable NO_COLOR=1"},
 	{"V version", "run nodedb version"},
 	{"q quiet silent", "leave it out, because only results go to standard output"},
-	{"X no-psqlrc force table box C color cqlversion protocol-version encoding", "leave it out"},
+	{"X no-psqlrc table box C color cqlversion protocol-version encoding", "leave it out"},
 }
 
 func shellFlagAdvice(name string) string {

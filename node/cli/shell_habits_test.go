@@ -17,7 +17,7 @@ func TestShellNamesItsSpellingOfOtherShellsFlags(t *testing.T) {
 		{"-D shop", "-d DATABASE", "-d shop"},
 		{"-At", "--format csv", "--format csv"},
 		{"-csv", "--format csv", "--format csv"},
-		{"-bail", "--stop-on-error", "--stop-on-error -v a=1 --set b=2"},
+		{"--force", "--continue-on-error", "--continue-on-error -v a=1 --set b=2"},
 		{"--ssl", "--tls-ca FILE", "--tls-ca ca.crt"},
 		{"postgres://ann:secret@db1/shop", "accepts no URL", "--host db1 -u ann -d shop"},
 		{"-formt csv", "did you mean --format", "--format csv"},

@@ -123,12 +123,12 @@ func TestDefaultsOfATerminal(t *testing.T) {
 		INSERT INTO sales.o VALUES (1, '2024-01-02 03:04:05.123456Z', '2024-01-02', '{2024-01-03}')`})
 	inFolder(t, map[string]string{"p.csv": "7\n"})
 	for _, c := range []struct{ lines, typed, script string }{
-		{"CONSISTENCY", "level is LOCAL_QUORUM", "level is ONE"},
-		{"INSERT INTO wide.p (k) VALUES (1);|SELECT k FROM wide.p WHERE k = 1;", "k\r\n1\r\nWarning", "k\r\n1\r\n"},
-		{"INSERT INTO wide.p VALUES (2), (3);|SELECT count(*) FROM wide.p p;", "\r\n3\r\n", "\r\n3\r\n"},
-		{"COPY wide.p FROM 'p.csv';|SELECT k FROM wide.p WHERE k = 7;", "k\r\n7\r\n", "k\r\n7\r\n"},
-		{`\language sql|SELECT k FROM wide.p WHERE k = 1;|CONSISTENCY`, "level is LOCAL_QUORUM", "level is ONE"},
-		{"CONSISTENCY LOCAL_QUORUM|SELECT k FROM wide.p;", "Cannot achieve", "Cannot achieve"},
+		{"CONSISTENCY", "level is LOCAL_QUORUM", "level is LOCAL_QUORUM"},
+		{"INSERT INTO wide.p (k) VALUES (1);", "Cannot achieve", "Cannot achieve"},
+		{"SELECT k FROM wide.p WHERE k = 1;", "Cannot achieve", "Cannot achieve"},
+		{"COPY wide.p TO STDOUT;", "Cannot achieve", "Cannot achieve"},
+		{`\language sql|SELECT k FROM wide.p WHERE k = 1;`, "Cannot achieve", "Cannot achieve"},
+		{"CONSISTENCY ONE|COPY wide.p FROM 'p.csv';|SELECT k FROM wide.p;", "k\r\n7\r\n", "k\r\n7\r\n"},
 		{"SELECT at, wall, l FROM shop__sales.o;",
 			"2024-01-02 03:04:05.123456+0000,2024-01-02 00:00:00.000000,['2024-01-03 00:00:00.000000+0000']", "1704164645123456"},
 		{"SELECT * FROM shop.sales.o;", "03:04:05.123456+0000", "03:04:05.123"},
@@ -174,10 +174,9 @@ func TestNoAdviceOfALevelThatCannotHelp(t *testing.T) {
 		"UPDATE wide.t SET n = 1 WHERE k = 1 IF EXISTS;": false,
 		"UPDATE wide.c SET n = n + 1 WHERE k = 1;":       true,
 	} {
-		onNode(t, db, Options{Execute: "INSERT INTO wide.t (k, n) VALUES (1, 1)"})
-		_, _, stderr := typeInto(t, db, nil, statement)
-		if strings.Contains(stderr, "Using ONE") != helps || strings.Contains(stderr, "at any consistency level") == helps ||
-			strings.Contains(stderr, "lower") {
+		onNode(t, db, Options{Execute: "CONSISTENCY ONE; INSERT INTO wide.t (k, n) VALUES (1, 1)"})
+		_, _, stderr := typeInto(t, db, nil, "CONSISTENCY ONE", statement)
+		if strings.Contains(stderr, "lower") || strings.Contains(stderr, "at any consistency level") == helps {
 			t.Errorf("%s: %s", statement, stderr)
 		}
 	}

@@ -76,7 +76,7 @@ func (b *queryBuffer) store(ctx context.Context, args []string) error {
 
 // onlyRow runs the statement, and returns the text of each value by its column's name.
 func (b *queryBuffer) onlyRow(ctx context.Context) (row map[string][]byte, err error) {
-	s, p := b.shell, b.shell.userParams()
+	s, p := b.shell, b.shell.params()
 	res, err := s.askSession(ctx, b.text, p)
 	if err != nil {
 		return nil, err

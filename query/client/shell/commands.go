@@ -125,13 +125,13 @@ func (s *shell) consistency(_ context.Context, line string) error {
 	args := arguments(line, 1)
 	switch len(args) {
 	case 0:
-		return s.say("Current consistency level is %s.", s.userLevel())
+		return s.say("Current consistency level is %s.", s.level)
 	case 1:
 		level, err := consistency.ParseLevel(args[0])
 		if err != nil {
 			return err
 		}
-		s.level, s.levelGiven = level, true
+		s.level = level
 		return s.say("Consistency level set to %s.", level)
 	}
 	return fmt.Errorf("CONSISTENCY accepts one level, as in CONSISTENCY QUORUM")

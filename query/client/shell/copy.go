@@ -67,9 +67,7 @@ func (s *shell) copyCommand(ctx context.Context, line string) error {
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
-	before := s.level
-	defer func() { s.level = before }()
-	if s.level = s.levelOfCopy(ctx, plan.table); plan.from {
+	if plan.from {
 		return s.copyFrom(ctx, plan)
 	}
 	return s.copyTo(ctx, plan)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/postgres/pgtext"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
@@ -65,9 +64,6 @@ func (s *shell) enter(ctx context.Context, database, schema string) error {
 	s.keyspaceIsNew, s.words.names, s.words.columnsOfDatabase = true, nil, nil
 	if s.database != "" {
 		s.words.columnsOfDatabase = s.columnsOfDatabase
-		if !s.levelGiven {
-			s.level = consistency.LocalQuorum // as on the PostgreSQL port
-		}
 	}
 	return nil
 }

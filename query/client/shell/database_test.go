@@ -48,6 +48,7 @@ func TestInsideADatabase(t *testing.T) {
 		var out, errs strings.Builder
 		code := Run(t.Context(), Options{
 			Hosts: db.Hosts(), Database: "shop", Execute: c.script, Format: c.format, Stdout: &out, Stderr: &errs,
+			ContinueOnError: true,
 		})
 		if (code == ExitDone) != (c.errs == "") || !strings.Contains(out.String(), c.out) || !strings.Contains(errs.String(), c.errs) {
 			t.Errorf("%s: exit %d\n%.500s%s", c.script, code, &out, &errs)

@@ -26,12 +26,12 @@ type interpreter struct {
 }
 
 var (
-	errStopped  = errors.New("stopped, because " + onErrorStop + " is on")
+	errStopped  = errors.New(`stopped at the first error; to go on, pass --continue-on-error, or run \set ON_ERROR_STOP off`)
 	errBranches = errors.New(`stopped, because all branches of \if would run`)
 )
 
-// batch runs a script. It reports each error with its place, and continues, as cqlsh does. With ON_ERROR_STOP it returns
-// errStopped after the first error.
+// batch runs a script. It reports an error with its place, and ends there, unless ON_ERROR_STOP is off. It returns
+// errStopped if that leaves statements out, or if the script is a part of another input.
 func (in *interpreter) batch(ctx context.Context, name, script string) error {
 	defer func(file, key string) { in.file, in.restrictKey = file, key }(in.file, in.restrictKey)
 	in.file = name
@@ -49,7 +49,7 @@ func (in *interpreter) batch(ctx context.Context, name, script string) error {
 			s.failed = true
 			s.complain("%s", explain(name, p, err)+hintAfter(p.Text, err))
 			if s.sql.failTransaction(); in.variables.stopOnError() {
-				return errStopped
+				return in.stop(sp)
 			}
 			if word == `\if` {
 				return errBranches
@@ -59,6 +59,15 @@ func (in *interpreter) batch(ctx context.Context, name, script string) error {
 	if ctx.Err() != nil {
 		s.failed = true
 	}
+	return nil
+}
+
+// stop ends a script after an error. rest has the script's remaining statements.
+func (in *interpreter) stop(rest *splitter) error {
+	if rest.Word() != "" || len(in.included) > 0 {
+		return errStopped
+	}
+	in.shell.quit = true
 	return nil
 }
 

@@ -47,20 +47,22 @@ var nestedFiles = map[string]string{"d/outer": "A;\n\\ir 'in ner'\nB;", "d/in ne
 func TestScriptCommands(t *testing.T) {
 	inFolder(t, nestedFiles)
 	for _, c := range []struct{ script, sent, stdout, failure string }{
-		{`\i d//outer; A`, "A BAD B B A", "", "d/in ner:1"},
+		{`\i d//outer; A`, "A BAD", "", "d/in ner:1"},
+		{`BAD; A`, "BAD", "", "--continue-on-error"},
+		{`\set ON_ERROR_STOP off; \i d//outer; A`, "A BAD B B A", "", "d/in ner:1"},
 		{"\\set ON_ERROR_STOP\r\n\\i d/outer\r\nA", "A BAD", "", "d/outer:2: stopped"},
 		{"\\set ON_ERROR_STOP 1 -- why\nSOURCE 'd/outer'; A", "A BAD", "", "line 2: stopped"},
 		{`\set ON_ERROR_STOP on; \i missing; A`, "", "", "stopped"},
-		{`\set ON_ERROR_STOP on; \unset ON_ERROR_STOP; BAD; A`, "BAD A", "", "BAD"},
+		{`\set ON_ERROR_STOP off; \unset ON_ERROR_STOP; BAD; A`, "BAD", "", "BAD"},
 		{`\set ON_ERROR_STOP off; BAD; A`, "BAD A", "", "BAD"},
 		{`\set ON_ERROR_STOP maybe`, "", "", "use on or off"},
 		{`\set on_error_stop on`, "", "", "upper case"},
 		{"\\set AUTOCOMMIT off\nA;", "", "", "BEGIN"},
 		{"\\set now `date`", "", "", "backquotes"},
-		{"\\if false\nA;\n\\endif", "", "", "branches"},
+		{"\\set ON_ERROR_STOP off\n\\if false\nA;\n\\endif", "", "", "branches"},
 		{`\i d/in ner`, "", "", `usage: \i FILE`},
 		{`\set u s3://b ';\t'; \echo -- :u :'u' ':u' :x; A`, "", "-- s3://b;\t 's3://b;\t' :u :x; A\n", ""},
-		{"\\echo it's\nA", "A", "", "not closed"},
+		{"\\set ON_ERROR_STOP off\n\\echo it's\nA", "A", "", "not closed"},
 		{"A -- \\g\n\\g\nB;\n\\g", "A B B", "", ""},
 		{`A;\G`, "A", "", "in place of the semicolon"},
 		{`\set a 1 \set b '2 \\' \echo :a \echo :b \\ A`, "A", "1\n2 \\\n", ""},
@@ -74,7 +76,7 @@ func TestScriptCommands(t *testing.T) {
 		{`BAD \watch 0`, "BAD", "", "BAD"},
 		{`A \watch -1`, "", "", "invalid interval"},
 		{`\set p_v old; ONE \gset p_; \echo :p_k :p_v`, "ONE", "1 :p_v\n", ""},
-		{`TWO \gset; \echo :k`, "TWO TWO", ":k\n", "returned more"},
+		{`\set ON_ERROR_STOP off; TWO \gset; \echo :k`, "TWO TWO", ":k\n", "returned more"},
 		{`NONE \gset`, "NONE", "", "returned none"},
 		{`\o missing/file; A`, "", "", "missing/file"},
 		{`\o two words; A`, "", "", "usage"},
@@ -90,15 +92,15 @@ func TestScriptCommands(t *testing.T) {
 	}
 }
 
-func TestStopOnErrorEndsAllScriptsButNoInteractiveShell(t *testing.T) {
+func TestAnErrorEndsAllScriptsButNoInteractiveShell(t *testing.T) {
 	inFolder(t, nestedFiles)
 	f := scriptFake(t)
-	code, _, _ := run(t, f, Options{StopOnError: true, Scripts: []Script{{File: "d/outer"}, {Text: "B"}}})
+	code, _, _ := run(t, f, Options{Scripts: []Script{{File: "d/outer"}, {Text: "B"}}})
 	if got := statementsOf(f); code != ExitFailed || got != "A BAD" {
 		t.Errorf("exit %d after %s", code, got)
 	}
 	f = scriptFake(t)
-	interact(t, f, &typist{inputs: []any{`\i d/outer; B;`, "A;"}}, Options{StopOnError: true})
+	interact(t, f, &typist{inputs: []any{`\i d/outer; B;`, "A;"}}, Options{})
 	if got := statementsOf(f); got != "A BAD A" {
 		t.Errorf("sent %s", got)
 	}

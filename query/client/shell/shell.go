@@ -45,8 +45,8 @@ type Options struct {
 
 	Language string // auto (default) or sql: see \language
 
-	Variables   map[string]string // as if set by \set
-	StopOnError bool              // short for the variable ON_ERROR_STOP
+	Variables       map[string]string // as if set by \set
+	ContinueOnError bool              // short for setting the variable ON_ERROR_STOP to off
 
 	User, Password string
 	TLS            *tls.Config
@@ -135,7 +135,6 @@ type shell struct {
 	keyspace        string
 	keyspaceIsNew   bool // conn does not have it yet
 	level, serial   consistency.Level
-	levelGiven      bool
 	serialGiven     bool
 	paging          bool
 	pageSize        int
@@ -168,7 +167,7 @@ func newShell(o Options) *shell {
 	o = o.withDefaults()
 	colour := !o.NoColor
 	s := &shell{
-		o: o, hosts: o.Hosts, keyspace: o.Keyspace, level: consistency.One, serial: consistency.Serial, paging: true, pageSize: batchPage,
+		o: o, hosts: o.Hosts, keyspace: o.Keyspace, level: consistency.LocalQuorum, serial: consistency.Serial, paging: true, pageSize: batchPage,
 		out: newOutput(o.Stdout, colour && o.StdoutTerminal), errColour: colour && o.StderrTerminal,
 		expand: expandOff, language: languageAuto,
 		interactive: len(o.Scripts) == 0,
@@ -182,8 +181,8 @@ func newShell(o Options) *shell {
 	s.redirect = redirection{shell: s, stdout: s.out}
 	s.input = interpreter{shell: s, variables: variables{}, buffer: queryBuffer{shell: s}}
 	maps.Copy(s.input.variables, o.Variables)
-	if o.StopOnError {
-		s.input.variables[onErrorStop] = "on"
+	if o.ContinueOnError {
+		s.input.variables[onErrorStop] = "off"
 	}
 	s.words.variables = s.input.variables
 	return s
@@ -340,7 +339,7 @@ func (s *shell) complain(format string, args ...any) {
 	_, _ = fmt.Fprintln(s.o.Stderr, "nodedb shell: "+text)
 }
 
-// params are those of the shell's own queries. The user's statements have userParams.
+// params returns the parameters of a statement.
 func (s *shell) params() *wire.Params {
 	p := &wire.Params{Consistency: uint16(s.level), PageSize: int32(s.pageSize)}
 	if s.serialGiven {

@@ -322,7 +322,7 @@ func TestScriptsRunInOrder(t *testing.T) {
 		rows, stderr string
 	}{
 		{[]Script{one, {File: "-"}, one}, ExitDone, "k 1 k 2 k 1", ""},
-		{[]Script{{Text: "SELECT 'open"}, one}, ExitFailed, "k 1", "unterminated"},
+		{[]Script{{Text: "SELECT 'open"}, one}, ExitFailed, "", "unterminated"},
 		{[]Script{one, {File: filepath.Join(t.TempDir(), "missing")}}, ExitFailed, "", "missing"},
 		{[]Script{{Text: "EXIT"}, one}, ExitDone, "", "skipping -e"},
 	} {
@@ -340,7 +340,7 @@ func TestBatchErrors(t *testing.T) {
 	f.fails("SELECT x FROM nope", wire.Errorf(wire.CodeInvalid, "table nope does not exist"))
 	f.rows("SELECT k FROM t", columns("k", types.IntType), []any{"1"})
 	script := "-- first\nSELECT a\n  FORM t;\nSELECT x FROM nope; SELECT k FROM t;\nSELECT k,\n  nme FROM t;\nFROB;\n\\nope\nSELECT 'abc"
-	code, stdout, stderr := run(t, f, Options{Execute: script, Format: "csv"})
+	code, stdout, stderr := run(t, f, Options{Execute: script, Format: "csv", ContinueOnError: true})
 	if code != ExitFailed {
 		t.Errorf("exit %d", code)
 	}
@@ -352,7 +352,7 @@ func TestBatchErrors(t *testing.T) {
 	if err := os.WriteFile(file, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	code, _, stderr = run(t, f, Options{File: file})
+	code, _, stderr = run(t, f, Options{File: file, ContinueOnError: true})
 	if code != ExitFailed || !strings.Contains(stderr, file+":4: table nope does not exist (") {
 		t.Errorf("exit %d, %s", code, stderr)
 	}
@@ -417,7 +417,7 @@ func TestCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ in, stdout, stderr string }{
-		{"CONSISTENCY", "", "Current consistency level is ONE.\n"},
+		{"CONSISTENCY", "", "Current consistency level is LOCAL_QUORUM.\n"},
 		{"consistency quorum; consistency", "", "Consistency level set to QUORUM.\nCurrent consistency level is QUORUM.\n"},
 		{"CONSISTENCY MANY", "", "line 1: unknown consistency level"},
 		{"SERIAL CONSISTENCY", "", "Current serial consistency level is SERIAL.\n"},
@@ -470,7 +470,7 @@ func TestSettingsReachTheServer(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	n := len(f.levels)
-	if !slices.Equal(f.levels[n-3:], []uint16{1, 5, 10}) {
+	if !slices.Equal(f.levels[n-3:], []uint16{6, 5, 10}) {
 		t.Errorf("levels %v of %v", f.levels, f.asked)
 	}
 }
@@ -544,7 +544,7 @@ func TestReconnect(t *testing.T) {
 		first.answers[c.statement] = lose
 		first.done, first.down, second.asked = make(chan struct{}), false, nil
 		var out, errs strings.Builder
-		s := newShell(Options{Hosts: []string{"127.0.0.1"}, Execute: c.script, Format: "csv", Stdout: &out, Stderr: &errs})
+		s := newShell(Options{ContinueOnError: true, Hosts: []string{"127.0.0.1"}, Execute: c.script, Format: "csv", Stdout: &out, Stderr: &errs})
 		var dialled []string
 		s.dial = func(_ context.Context, addr string, _ bool) (session, error) {
 			dialled = append(dialled, addr)

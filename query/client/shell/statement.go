@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/coordinator/consistency"
 	cqlsession "github.com/nodedb/nodedb/query/client/session"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/syntax"
@@ -29,11 +28,8 @@ func (s *shell) statement(ctx context.Context, text string) error {
 	if risk := s.confirm.riskOf(text); risk != "" {
 		return s.confirm.runIfConfirmed(ctx, text, risk)
 	}
-	if !s.interactive && !s.levelGiven && beginsTransaction(text) && s.sql.handles(text) {
-		s.level, s.levelGiven = consistency.LocalQuorum, true // or a query may miss what the script has committed
-	}
 	s.elapsed = 0
-	p, inSession := s.userParams(), s.sql.handles(text)
+	p, inSession := s.params(), s.sql.handles(text)
 	res, err := s.firstPage(ctx, text, p)
 	if lost(err) && ctx.Err() == nil && !errors.Is(err, errNoAnswer) && reads(text) && s.sql.transaction == noTransaction && !s.quit {
 		// The node may have gone a moment ago, unnoticed. To ask again changes nothing.
@@ -127,22 +123,12 @@ func (s *shell) firstPage(ctx context.Context, text string, p *wire.Params) (*wi
 var errNoAnswer = errors.New("no answer")
 
 // page sends one of the user's statements on the connection that it needs, and awaits one page.
-func (s *shell) page(ctx context.Context, text string, p *wire.Params) (res *wire.Result, err error) {
-	inSession, alone := s.sql.handles(text), s.sql.transaction == noTransaction
-	if inSession {
-		res, err = s.send(ctx, s.sql.conn, text, p)
-		err = s.sql.follow(ctx, text, p, res, err)
-	} else {
-		res, err = s.request(ctx, text, p)
+func (s *shell) page(ctx context.Context, text string, p *wire.Params) (*wire.Result, error) {
+	if !s.sql.handles(text) {
+		return s.request(ctx, text, p)
 	}
-	canRepeat := !inSession || alone && s.sql.conn != nil && p.PageState == nil // an error ends a session's result
-	if warning := s.levelWarning(p, err); canRepeat && warning != "" {
-		p.Consistency = uint16(consistency.One)
-		if res, err = s.page(ctx, text, p); unavailable(err) == nil {
-			s.note("%s", warning)
-		}
-	}
-	return res, err
+	res, err := s.send(ctx, s.sql.conn, text, p)
+	return res, s.sql.follow(ctx, text, p, res, err)
 }
 
 // request sends a statement in the language auto, and awaits one page. It moves to another node if its own stops.

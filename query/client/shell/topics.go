@@ -332,9 +332,8 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"CONSISTENCY", "set the consistency level",
 		`CONSISTENCY [ANY | ONE | TWO | THREE | QUORUM | ALL | LOCAL_ONE |
   LOCAL_QUORUM | EACH_QUORUM | SERIAL | LOCAL_SERIAL]`, `CONSISTENCY QUORUM`,
-		"The consistency level is how many replicas must answer. On a terminal, the default is LOCAL_QUORUM, and " +
-			"ONE with a warning if too few replicas are up. In a script it is ONE, but LOCAL_QUORUM in a database " +
-			"or from the first BEGIN. Without an argument, the command shows the current level."},
+		"The consistency level is how many replicas must answer. The default is LOCAL_QUORUM. " +
+			"Without an argument, the command shows the current level."},
 	{"SERIAL CONSISTENCY", "set the level of lightweight transactions",
 		`SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]`, `SERIAL CONSISTENCY LOCAL_SERIAL`, ""},
 	{"PAGING", "pause after each page of a result", `PAGING [ON | OFF | rows]`, `PAGING 50`,
@@ -343,8 +342,8 @@ DESCRIBE CLUSTER`, `DESCRIBE TABLE orders`,
 	{"EXPAND", "show rows vertically, one column on each line", `EXPAND [ON | OFF | AUTO]`, `EXPAND ON`,
 		`AUTO, the default on a terminal, expands only tables that are too wide for it. \x is a short form.`},
 	{"SOURCE", "run the statements in a file", `SOURCE 'file'`, `SOURCE 'schema.cql'`,
-		"A statement that fails is reported with its line number, and the rest of the file still runs. " +
-			`After \set ON_ERROR_STOP on, the first error ends the file, and the files that run it. \i is a short form.`},
+		"A statement that fails is reported with its line number, and ends the file and the files that run it. " +
+			`After \set ON_ERROR_STOP off, the rest still runs. \i is a short form.`},
 	{"VARIABLES", "use a value in several statements",
 		`\set name value
 \unset name
@@ -355,7 +354,7 @@ SELECT … AS name \gset
 		`\set who 'O''Brien'
 INSERT INTO customers (id, name) VALUES (7, :'who');`,
 		"Only variables that are set are replaced, and not in strings or comments. In a map, write {'key': :'name'}.\n" +
-			`\set ON_ERROR_STOP on makes a script end at its first error.`},
+			`\set ON_ERROR_STOP off makes a script go on after an error.`},
 	{"COPY", "export a table to CSV, or import a file",
 		`COPY table [(column, …)] TO 'file' | STDOUT [WITH option = value AND …]
 COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,

@@ -195,7 +195,7 @@ func (q *sqlSession) takeReport(res *wire.Result, sent *wire.Params) {
 	}
 	level, err := consistency.ParseLevel(string(res.Payload[wire.PayloadConsistency]))
 	if err == nil && uint16(level) != sent.Consistency {
-		s.level, s.levelGiven = level, true
+		s.level = level
 	}
 	tag := string(res.Payload[wire.PayloadTag])
 	q.hasState = q.hasState || tag == "PREPARE" || tag == "DECLARE CURSOR"

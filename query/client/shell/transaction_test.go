@@ -68,7 +68,7 @@ func TestSQLScripts(t *testing.T) {
 			stdout: "TimeZone Asia/Tokyo at 2025-12-31 15:00:00.000000+0000"},
 		{script: "CONSISTENCY ALL\nBEGIN; SET LOCAL consistency = 'quorum'; SHOW consistency; COMMIT; SHOW consistency",
 			stdout: "consistency QUORUM consistency ALL"},
-		{script: "SHOW consistency; BEGIN; COMMIT; SHOW consistency", stdout: "consistency ONE consistency LOCAL_QUORUM"},
+		{script: "SHOW consistency; BEGIN; COMMIT; SHOW consistency", stdout: "consistency LOCAL_QUORUM consistency LOCAL_QUORUM"},
 		{script: "SET search_path = system;\n\\language auto\nSELECT key FROM local", stdout: "key local"},
 		{script: "PREPARE p (int) AS INSERT INTO t VALUES ($1); EXECUTE p (7)", keys: "7"},
 		{script: "PAGING 2\nINSERT INTO t SELECT * FROM generate_series(1, 5); SELECT k FROM t ORDER BY k; " +
@@ -78,7 +78,7 @@ func TestSQLScripts(t *testing.T) {
 			stdout: "[applied] True", keys: "1 2"},
 		{script: "TRACING ON\nINSERT INTO t VALUES (1), (2)", stdout: "*", keys: "1 2"},
 	} {
-		s, stdout, stderr := sqlShell(db, Options{Execute: c.script, Keyspace: "s"})
+		s, stdout, stderr := sqlShell(db, Options{Execute: c.script, Keyspace: "s", ContinueOnError: true})
 		exit, got := s.run(t.Context()), strings.Join(strings.Fields(stdout.String()), " ")
 		if exit != c.exit || got != c.stdout && c.stdout != "*" || !strings.Contains(stderr.String(), c.stderr) {
 			t.Errorf("%.200s\nexit %d, stdout %q, stderr %.600s", c.script, exit, got, stderr)
@@ -151,7 +151,7 @@ func TestAnAnswerIsLost(t *testing.T) {
 		{"SELECT 1", "The transaction is rolled back", "k"},
 		{"COMMIT", "unknown whether the transaction has committed", "k 1"},
 	} {
-		s, _, stderr := sqlShell(db, Options{Execute: "BEGIN; SELECT 1; INSERT INTO s.t VALUES (1); COMMIT"})
+		s, _, stderr := sqlShell(db, Options{Execute: "BEGIN; SELECT 1; INSERT INTO s.t VALUES (1); COMMIT", ContinueOnError: true})
 		s.dial = func(ctx context.Context, addr string, sqlSession bool) (session, error) {
 			conn, err := s.dialWire(ctx, addr, sqlSession)
 			return lossy{conn, c.statement}, err

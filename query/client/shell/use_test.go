@@ -28,6 +28,7 @@ func TestUseInsideADatabase(t *testing.T) {
 		var stdout, stderr strings.Builder
 		code := Run(t.Context(), Options{
 			Hosts: db.Hosts(), Database: "shop", Execute: c.script + where, Format: "csv", Stdout: &stdout, Stderr: &stderr,
+			ContinueOnError: true,
 		})
 		if code != c.code || stdout.String() != "place\r\n"+c.want+"\r\n" {
 			t.Errorf("%s: exit %d, stdout %q, stderr %q", c.script, code, &stdout, &stderr)

@@ -73,7 +73,7 @@ func (v variables) names() []string { return slices.Sorted(maps.Keys(v)) }
 
 func (v variables) stopOnError() bool {
 	value, isSet := v[onErrorStop]
-	return isSet && switchValues[strings.ToLower(value)]
+	return !isSet || switchValues[strings.ToLower(value)]
 }
 
 // expand returns what a reference stands for, or the reference itself if its variable is not set.

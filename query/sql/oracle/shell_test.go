@@ -21,6 +21,7 @@ import (
 func TestThroughTheShell(t *testing.T) {
 	n := startNode(t)
 	o := shell.Options{Hosts: []string{nodeAddress}, Port: strconv.Itoa(n.Config.NativeTransportPort), Language: "sql", Format: "ndjson"}
+	o.ContinueOnError = true
 	every, total := testscale.Count(10, 1, 1), 0
 	for _, folder := range []string{"cases", "calls"} {
 		for i, name := range filesIn(t, folder) {

@@ -96,7 +96,7 @@ func TestShell(t *testing.T) {
 	}
 }
 
-// TestShellExitCodes: 1 for no connection, 2 for a statement that failed (named by its line; the others are run), 64 for wrong usage.
+// TestShellExitCodes: 1 for no connection, 2 for a statement that failed (named by its line), 64 for wrong usage.
 func TestShellExitCodes(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
@@ -113,7 +113,9 @@ func TestShellExitCodes(t *testing.T) {
 		stderr []string
 	}{
 		{"good", n.Address, []string{"-e", "SELECT key FROM system.local", "--format", "csv"}, 0, "key\r\nlocal\r\n", nil},
-		{"bad statements", n.Address, []string{"-f", script, "--format", "csv"}, 2, "key\r\nlocal\r\nagain\r\nlocal\r\n",
+		{"a bad statement", n.Address, []string{"-f", script, "--format", "csv"}, 2, "key\r\nlocal\r\n",
+			[]string{script + ":3", "--continue-on-error"}},
+		{"bad statements", n.Address, []string{"--continue-on-error", "-f", script, "--format", "csv"}, 2, "key\r\nlocal\r\nagain\r\nlocal\r\n",
 			[]string{script + ":3", "nothing", script + ":6", "FRM", "^"}},
 		{"bad line of -e", n.Address, []string{"-e", "SELECT key FROM system.local;\nSELECT 1 FRM x"}, 2, "*", []string{"line 2"}},
 		{"no such file", n.Address, []string{"-f", script + ".none"}, 2, "", []string{script + ".none"}},
@@ -121,7 +123,7 @@ func TestShellExitCodes(t *testing.T) {
 		{"another port", n.Address, []string{"8181", "-e", "SELECT key FROM system.local"}, 1, "", []string{n.Address + ":8181"}},
 		{"no such format", n.Address, []string{"--format", "xml", "-e", "SELECT key FROM system.local"}, 64, "", []string{"xml", "ndjson"}},
 		{"-e and -f", n.Address, []string{"-e", "SELECT key AS early FROM system.local", "-f", script, "--format", "csv"}, 2,
-			"early\r\nlocal\r\nkey\r\nlocal\r\nagain\r\nlocal\r\n", []string{script + ":3"}},
+			"early\r\nlocal\r\nkey\r\nlocal\r\n", []string{script + ":3"}},
 		{"three arguments", n.Address, []string{"9042", "more"}, 64, "", []string{"more"}},
 		{"unknown flag", n.Address, []string{"--colour"}, 64, "", []string{"colour"}},
 	} {
