@@ -45,6 +45,8 @@ type origin struct {
 	JoinSince time.Time `json:"join_since,omitzero"`
 	// StoppedBy is a node of the cluster for which this node has stopped. The next start looks there again.
 	StoppedBy string `json:"claimed_by,omitempty"`
+	// Expected says that the cluster of StoppedBy has a member at this node's address.
+	Expected bool `json:"expected,omitempty"`
 }
 
 // lead is an address at which another cluster may answer.
@@ -109,6 +111,14 @@ func (g *splitGuard) save(o origin) error {
 
 // checkStart returns a startOver, or the reason why the node must not serve. REQUIRES: the transport has the cluster id.
 func (g *splitGuard) checkStart(ctx context.Context, restarted bool) error {
+	if err := g.checkOrigin(ctx, restarted); err != nil {
+		return err
+	}
+	return g.awaitFormerPeers(ctx)
+}
+
+// checkOrigin judges the clusters that the node knows of, and updates its origin.
+func (g *splitGuard) checkOrigin(ctx context.Context, restarted bool) error {
 	n, join, now := g.n, g.n.Config.Join, g.n.Host.Wall()
 	if !restarted {
 		return g.save(origin{Time: now, Address: n.Endpoints().Peer, Join: join, JoinSince: now})
@@ -147,6 +157,9 @@ func (g *splitGuard) lookAtStart(ctx context.Context) error {
 		leads = append(leads, lead{at, unlisted})
 	}
 	foreign, silent := g.probe(leads)
+	if len(foreign) == 0 && g.origin.Expected && g.mayHaveLostDisk() {
+		return g.lostDiskError()
+	}
 	if len(foreign) == 0 && silent != nil && alwaysAlone(g.n.log.State()) {
 		g.n.logger.Warn("this node is a cluster of its own, and cannot reach all nodes that it knows of; it keeps "+
 			"checking whether they belong to another cluster", "why", silent)
@@ -185,9 +198,7 @@ func (g *splitGuard) step(ctx context.Context, run *background.Run) error {
 	}
 	for _, l := range append(foreign, g.callerLeads(ctx)...) {
 		if stop := g.judge(ctx, l, false); stop != nil && ctx.Err() == nil {
-			o := g.origin
-			o.StoppedBy = l.at
-			g.n.fatal(errors.Join(stop, g.save(o)))
+			g.n.fatal(g.recordStop(l, stop))
 			run.Finish()
 			return nil
 		}
@@ -199,6 +210,13 @@ func (g *splitGuard) step(ctx context.Context, run *background.Run) error {
 		return errors.New(problem)
 	}
 	return nil
+}
+
+// recordStop stores for which cluster the node stops, and returns the reason.
+func (g *splitGuard) recordStop(l lead, why error) error {
+	o := g.origin
+	o.StoppedBy, o.Expected = l.at, errors.Is(why, errExpected)
+	return errors.Join(why, g.save(o))
 }
 
 // hasFixedPort is false if the system has picked the storage port. Another cluster at such an address is a coincidence.
@@ -308,8 +326,8 @@ func (g *splitGuard) judge(ctx context.Context, l lead, starting bool) error {
 	case reaction == refuseJoin:
 		return g.joinError(l.at)
 	case reaction == refuseAddress:
-		return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s expects a "+
-			"member at its address. %s", ErrOtherCluster, l.at, g.lostDiskAdvice(e))}
+		return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s %w. %s",
+			ErrOtherCluster, l.at, errExpected, g.lostDiskAdvice(e))}
 	case !e.Missing.IsZero() && hasUserData(e.State):
 		g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
 			"keeps serving its own data. %s", l.at, g.lostDiskAdvice(e)))

@@ -98,6 +98,7 @@ func startDatabase(t *testing.T, nodes int, own ...map[string]string) *database 
 			"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer", "init-scripts": scripts,
 			"purge-interval":        "1s", // also the interval of the retention of series tables
 			"span-balance-interval": "1h",
+			"reuse-address":         "true", // or a single node would wait for calls from the clusters beside it
 		},
 		Ports: map[string]int{
 			"native_transport_port": first, "http_port": first + 8, "postgres_port": first + 16,
