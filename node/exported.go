@@ -37,8 +37,9 @@ func (n *instance) Decommission(ctx context.Context, id vnodes.HostID, back bool
 	return n.topology.Decommission(ctx, id, back)
 }
 
+// Remove accepts the loss of the rows that only the member has.
 func (n *instance) Remove(ctx context.Context, id vnodes.HostID) error {
-	_, err := n.topology.Remove(ctx, id)
+	_, err := n.topology.Remove(ctx, id, true)
 	return err
 }
 

@@ -43,7 +43,7 @@ func (e *ExpiredError) Error() string {
 	upTo := e.Trimmed.UTC().Format(time.RFC3339)
 	if e.Lost {
 		return fmt.Sprintf("the change log has a gap up to %s, when most or all replicas of a token range were removed, "+
-			"or left or returned in a failover with --accept-loss", upTo)
+			"or left or returned in a failover with --accept-data-loss", upTo)
 	}
 	return fmt.Sprintf("the position has expired: the changes up to %s have been deleted", upTo)
 }

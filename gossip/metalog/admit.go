@@ -85,7 +85,7 @@ func keepsGuarantee(st, next *State) error {
 			from := st.Datacenters[i].Name
 			return invalid("the failover from %s has not finished, and this node may be the only survivor with some "+
 				"acknowledged writes of keyspace %s. Start the node. If it is permanently lost, first run: "+
-				"nodedb failover --from %s --accept-loss", from, ks.Name, from)
+				"nodedb failover --from %s --accept-data-loss", from, ks.Name, from)
 		}
 	}
 	return nil

@@ -22,11 +22,11 @@ func failoverRoutes(m *failover.Manager) []httpapi.Extra {
 	run := jsonRoute(http.MethodPost, "/v1/failover", "failover", "Put datacenters on standby, so that the others go on without them",
 		"GET /v1/ring shows the progress.",
 		changeRoute(func(ctx context.Context, r *http.Request) (*api.Failover, error) {
-			query, accept := r.URL.Query(), httpapi.IsOn(r, "accept_loss")
+			query, accept := r.URL.Query(), httpapi.IsOn(r, "accept_data_loss")
 			return m.Run(ctx, failover.Request{From: query["from"], Expect: query["expect"], AcceptLoss: accept})
 		}), from,
 		httpapi.Repeated("expect", "the request fails if it would withdraw other datacenters than these"),
-		httpapi.Switch("accept_loss", "fail over although acknowledged writes may be lost"))
+		httpapi.Switch("accept_data_loss", "fail over although acknowledged writes may be lost"))
 	back := jsonRoute(http.MethodPost, "/v1/failback", "failback", "Let datacenters return after a planned failover or an accepted loss",
 		"", changeRoute(func(ctx context.Context, r *http.Request) (*api.Failback, error) {
 			out, err := m.Failback(ctx, r.URL.Query().Get("datacenter"))

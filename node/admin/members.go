@@ -20,9 +20,11 @@ import (
 // removeTimeout bounds a removal, which waits for other nodes. The command waits a little longer.
 const removeTimeout = 20 * time.Second
 
-// removeMember answers DELETE /v1/ring/HOST_ID.
+// removeMember answers DELETE /v1/ring/HOST_ID[?accept_data_loss=true].
 func (a *API) removeMember(w http.ResponseWriter, r *http.Request) {
-	a.changeMember(w, r, a.Topology.Remove)
+	a.changeMember(w, r, func(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
+		return a.Topology.Remove(ctx, id, httpapi.IsOn(r, "accept_data_loss"))
+	})
 }
 
 // decommission answers POST /v1/ring/HOST_ID/decommission[?cancel=true].
@@ -104,6 +106,9 @@ func (a *API) recovery(w http.ResponseWriter, r *http.Request) {
 		if lost := strconv.Itoa(len(plan.Lost)); r.URL.Query().Get("lost") != lost {
 			err = fmt.Errorf("%w: the number of unreachable nodes is now %s: review the recovery plan again",
 				metalog.ErrInvalid, lost)
+		} else if !httpapi.IsOn(r, "accept_data_loss") {
+			err = fmt.Errorf("%w: a recovery gives up all that only the unreachable nodes have: review the recovery plan, "+
+				"and pass accept_data_loss=true", metalog.ErrInvalid)
 		} else {
 			err = a.Topology.Recover(ctx, plan)
 		}

@@ -26,6 +26,9 @@ func (a *API) adminRoutes() []httpapi.Extra {
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/replica/{keyspace}/{table}", ID: "replica", Summary: "Get a checksum of this node's replica of a table",
 			Answer: api.Checksum{}}, Handler: a.replicaChecksum},
 		{Route: httpapi.Route{Method: http.MethodDelete, Path: "/v1/ring/{host_id}", ID: "remove", Summary: "Remove a permanently lost node from the cluster",
+			Parameters: []httpapi.Parameter{
+				httpapi.Switch("accept_data_loss", "remove the node although it may have the only copy of some rows"),
+			},
 			Answer: ringstatus.Ring{}}, Handler: a.removeMember},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/ring/{host_id}/decommission", ID: "decommission", Summary: "Decommission a node: stream its data to the others and remove it",
 			Parameters: []httpapi.Parameter{
@@ -42,6 +45,7 @@ func (a *API) adminRoutes() []httpapi.Extra {
 			Parameters: []httpapi.Parameter{
 				httpapi.Text("lost", "must be the number of nodes that GET /v1/recovery listed").
 					Integers(0, httpapi.NoMaximum).Required(),
+				httpapi.Switch("accept_data_loss", "must be true: all that only those nodes have is lost"),
 			},
 			Answer: api.Recovery{}}, Handler: a.recovery},
 		{Route: httpapi.Route{Method: http.MethodGet, Path: "/v1/tables", ID: "tables", Summary: "Show table sizes, tombstones and expired rows on each node, and what delays their purging",

@@ -57,23 +57,36 @@ func RemoveCommand() *cli.Command {
 		Name:      "remove",
 		Usage:     "remove a permanently lost node from the cluster",
 		ArgsUsage: "ADDRESS|HOST_ID [HOST]",
-		Description: `The remaining nodes stream the lost node's token ranges from the other replicas. Data that only the
-lost node had is lost, and its host ID can never rejoin. The command also removes a node that died
-while it was joining. HOST is any running node.
+		Description: `The remaining nodes stream the lost node's token ranges from the other replicas. Its host ID can
+never rejoin. If the node may have the only copy of some rows, the command changes nothing without
+--accept-data-loss. It also removes a node that died while it was joining. HOST is any running node.
 
 To put a new machine in the lost node's place, start it with --replace ADDRESS instead. Then only
 the new node receives data.
 
 Examples:
   nodedb remove 127.0.0.3 127.0.0.1`,
-		Flags: []cli.Flag{httpPort},
+		Flags: []cli.Flag{httpPort, acceptRemovalLoss()},
 		Action: func(c *cli.Context) error {
 			if c.NArg() < 1 || c.NArg() > 2 {
 				return usageWithHelp(c, "remove requires the lost node's ADDRESS or HOST_ID, as nodedb status shows it, and accepts one HOST")
 			}
-			return changeRing(c, http.MethodDelete, c.Args().Get(1), c.Args().First(), "")
+			return removeMember(c, c.Args().Get(1), c.Args().First())
 		},
 	}, 1, anyNode)
+}
+
+func acceptRemovalLoss() cli.Flag {
+	return &cli.BoolFlag{Name: "accept-data-loss", Usage: "remove the node although it may have the only copy of some rows"}
+}
+
+// removeMember removes a lost member through the node at host.
+func removeMember(c *cli.Context, host, member string) error {
+	query := ""
+	if c.Bool("accept-data-loss") {
+		query = "?accept_data_loss=true"
+	}
+	return changeRing(c, http.MethodDelete, host, member, query)
 }
 
 // changeRing has something done with a member, and follows it until that is a member no more. What was called off ends at once.

@@ -26,7 +26,7 @@ no longer wait for it. The command shows its plan, says what it can guarantee, a
 confirmation. HOST is a node of a datacenter that goes on.
 
 An unreachable datacenter returns by itself. After a failover from a reachable datacenter, or with
---accept-loss, it waits for nodedb failback. If the command is interrupted, run it again. Never run
+--accept-data-loss, it waits for nodedb failback. If the command is interrupted, run it again. Never run
 it on both sides of a network partition.
 
 Examples:
@@ -35,7 +35,7 @@ Examples:
 		Flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "from", Usage: "`DATACENTER` to put on standby (default: those that are unreachable)"},
 			&cli.BoolFlag{Name: "yes", Usage: "do not ask for confirmation"},
-			&cli.BoolFlag{Name: "accept-loss", Usage: "fail over although acknowledged writes or schema changes may be lost"},
+			&cli.BoolFlag{Name: "accept-data-loss", Usage: "fail over although acknowledged writes or schema changes may be lost"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "only show the plan"},
 		},
 		Action: failOver,
@@ -53,15 +53,15 @@ func failOver(c *cli.Context) error {
 	}
 	out := progressWriter(c)
 	api.PrintFailover(out, &plan)
-	if !plan.Guaranteed && !c.Bool("accept-loss") {
-		return cli.Exit("nothing was changed; start more nodes, or pass --accept-loss to fail over anyway", exitFailed)
+	if !plan.Guaranteed && !c.Bool("accept-data-loss") {
+		return cli.Exit("nothing was changed; start more nodes, or pass --accept-data-loss to fail over anyway", exitFailed)
 	}
 	if !c.Bool("yes") && !confirmed(os.Stdin, stderr) {
 		return cli.Exit("nothing was changed; pass --yes to fail over without confirmation", exitFailed)
 	}
 	query["expect"] = plan.Names()
 	shown := !plan.Guaranteed || len(plan.Down) > 0 // only a risk that the plan has shown can be accepted
-	query.Set("accept_loss", strconv.FormatBool(shown && c.Bool("accept-loss")))
+	query.Set("accept_data_loss", strconv.FormatBool(shown && c.Bool("accept-data-loss")))
 	var done api.Failover
 	if err := callNode(c, http.MethodPost, host, "/v1/failover?"+query.Encode(), &done); err != nil {
 		return err
@@ -81,12 +81,12 @@ func failOver(c *cli.Context) error {
 func FailbackCommand() *cli.Command {
 	return withHostArgument(&cli.Command{
 		Name:  "failback",
-		Usage: "let a datacenter return after a planned failover, or one with --accept-loss",
+		Usage: "let a datacenter return after a planned failover, or one with --accept-data-loss",
 		Description: `The datacenter catches up and counts for QUORUM and SERIAL again. The command waits for that if the
 datacenter is up; interrupting the command does not stop the return. HOST is a node of an active
 datacenter.
 
-After --accept-loss, writes that only the returning datacenter had become visible again, unless
+After --accept-data-loss, writes that only the returning datacenter had become visible again, unless
 newer writes have replaced them.
 
 Examples:

@@ -23,7 +23,8 @@ func ringVerbs(verb verbMaker) []*cli.Command {
 		verb("describering", "KEYSPACE", "show the token ranges of a keyspace and their replicas", describeRing),
 		verb("decommission", "", "stream the node's data to the others and leave the cluster", decommissionSelf,
 			switchOption("force f", "accepted, but a decommission that leaves too few replicas is still refused")),
-		verb("removenode", "HOST_ID|status|force", "remove a dead node, or show the removals in progress", removeNode),
+		verb("removenode", "HOST_ID|status|force", "remove a dead node, or show the removals in progress", removeNode,
+			acceptRemovalLoss()),
 		verb("rebuild", "[DATACENTER]", "wait until changes of replication have streamed their data, then repair", rebuild,
 			valueOption("keyspace ks", "only this `KEYSPACE`"), refusedValue("tokens ts", whole), refusedValue("sources s", whole),
 			switchOption("exclude-local-dc", noEffect("all replicas are compared"))),
@@ -106,7 +107,7 @@ func removeNode(c *cli.Context, n remote.Node) error {
 		return usageWithHelp(c, "removenode requires a HOST_ID, or status")
 	case "status", "force":
 	default:
-		return changeRing(c, http.MethodDelete, c.String("host"), what, "")
+		return removeMember(c, c.String("host"), what)
 	}
 	info, err := nodeInfo(c, n)
 	if err != nil {

@@ -31,8 +31,8 @@ clusters.
 
 Examples:
   nodedb recover 127.0.0.1`,
-		Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "yes",
-			Usage: "do not ask for confirmation"}, jsonFlag()},
+		Flags: []cli.Flag{httpPort, &cli.BoolFlag{Name: "accept-data-loss",
+			Usage: "give up the unreachable nodes and their data without a question"}, jsonFlag()},
 		Action: func(c *cli.Context) error {
 			if len(hostArguments(c)) != 1 {
 				return usageWithHelp(c, "recover requires one HOST: a running node")
@@ -41,13 +41,14 @@ Examples:
 			if err := callNode(c, http.MethodGet, c.Args().First(), "/v1/recovery", &plan); err != nil {
 				return err
 			}
-			if !c.Bool("yes") {
+			if !c.Bool("accept-data-loss") {
 				api.PrintRecovery(stderr, &plan)
 				if !confirmed(os.Stdin, stderr) {
-					return cli.Exit("nothing was changed; pass --yes to recover without confirmation", exitFailed)
+					return cli.Exit("nothing was changed; pass --accept-data-loss to recover without confirmation", exitFailed)
 				}
 			}
-			if err := callNode(c, http.MethodPost, c.Args().First(), fmt.Sprintf("/v1/recovery/run?lost=%d", len(plan.Lost)), &plan); err != nil {
+			run := fmt.Sprintf("/v1/recovery/run?lost=%d&accept_data_loss=true", len(plan.Lost))
+			if err := callNode(c, http.MethodPost, c.Args().First(), run, &plan); err != nil {
 				return err
 			}
 			return printResult(c, plan, func() { api.PrintRecovery(stdout, &plan) })

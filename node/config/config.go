@@ -155,6 +155,9 @@ type Config struct {
 	SpanSize            Size     `key:"span_size" live:"yes" default:"1GiB" help:"size on disk above which a span of an ordered table is split"`
 	SpanBalanceInterval Duration `key:"span_balance_interval" zero:"yes" live:"yes" default:"1m" help:"how often the spans of ordered tables are split, merged and moved by size and load; 0 disables that"`
 
+	// AcceptDataLoss counts only while the node joins.
+	AcceptDataLoss bool `key:"accept_data_loss" default:"false" topic:"Cluster" help:"join although the nodes in replace or ignore_dead_nodes may have the only copy of some rows"`
+
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
 	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
 	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`

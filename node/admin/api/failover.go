@@ -20,7 +20,7 @@ type Failover struct {
 	Keyspaces  []FailoverKeyspace   `json:"keyspaces" nullable:"false"`
 	Metadata   FailoverMetadata     `json:"metadata"`
 	Down       []string             `json:"down,omitempty" doc:"addresses of unreachable nodes in the datacenters that stay active"`
-	Guaranteed bool                 `json:"guaranteed" doc:"nothing acknowledged at QUORUM or SERIAL can be lost; otherwise accept_loss is required"`
+	Guaranteed bool                 `json:"guaranteed" doc:"nothing acknowledged at QUORUM or SERIAL can be lost; otherwise accept_data_loss is required"`
 	Done       bool                 `json:"done" doc:"the failover was begun"`
 }
 

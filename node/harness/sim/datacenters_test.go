@@ -136,7 +136,7 @@ func without(machines, these []int) []int {
 }
 
 func failoverRoute(from string, acceptLoss bool) string {
-	return fmt.Sprintf("POST /v1/failover?from=%s&accept_loss=%t", from, acceptLoss)
+	return fmt.Sprintf("POST /v1/failover?from=%s&accept_data_loss=%t", from, acceptLoss)
 }
 
 const failbackRoute = "POST /v1/failback"

@@ -193,7 +193,7 @@ func (m *machine) config() *config.Config {
 	for i := range m.w.conf.founders() {
 		c.Join = append(c.Join, ip(i+1))
 	}
-	c.CacheSize = 8 << 20
+	c.CacheSize, c.AcceptDataLoss = 8<<20, true // the checkers judge what a replacement loses
 	m.w.conf.apply(m.i, c)
 	if m.i%2 == 1 && m.w.seed%8 == 0 {
 		c.EncryptionKeyFile = "testdata/key.txt"

@@ -517,7 +517,7 @@ func TestRemovalNamesLostSpans(t *testing.T) {
 		}
 		s.kill(3)
 		time.Sleep(aMove)
-		if _, body := s.sendTo(1, http.MethodDelete, "/v1/ring/"+ip(3)); !strings.Contains(body, `"spans":"o (1 of 2)"`) {
+		if _, body := s.sendTo(1, http.MethodDelete, "/v1/ring/"+ip(3)+"?accept_data_loss=true"); !strings.Contains(body, `"spans":"o (1 of 2)"`) {
 			t.Errorf("the removal does not name the lost span: %s", body)
 		}
 	})

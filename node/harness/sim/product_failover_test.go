@@ -66,7 +66,7 @@ func (r *productRun) failover(s productStep) stepOutcome {
 	return outcome
 }
 
-// followGaps restarts the consumers of the logs that have a new gap, after --accept-loss or the return from it. They
+// followGaps restarts the consumers of the logs that have a new gap, after --accept-data-loss or the return from it. They
 // must not be able to read across the gap. From their new snapshots on, all checks apply again.
 func (r *productRun) followGaps() {
 	via := r.usable()[0]

@@ -299,7 +299,7 @@ func (r *productRun) destroy(s productStep) stepOutcome {
 		r.sleep(5 * time.Second)
 	}
 	if then == "remove" {
-		r.change(model.Accept, r.usable()[0], "DELETE /v1/ring/"+ip(i))
+		r.change(model.Accept, r.usable()[0], "DELETE /v1/ring/"+ip(i)+"?accept_data_loss=true")
 		r.begun()
 		return stepRan
 	}

@@ -86,7 +86,7 @@ func (w *world) staysSplit() {
 		w.machines[i-1].crash(disk.Cut{})
 	}
 	time.Sleep(noticed)
-	if err := w.operate(via, fmt.Sprint("POST /v1/recovery/run?lost=", len(given))).err(); err != nil {
+	if err := w.operate(via, fmt.Sprint("POST /v1/recovery/run?accept_data_loss=true&lost=", len(given))).err(); err != nil {
 		w.fail("giving up %s: %v", opposite(stays), err)
 	} else if w.ready(w.present(), returnBound) {
 		w.keepsToItself(via, stays)

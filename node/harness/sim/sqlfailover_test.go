@@ -161,7 +161,7 @@ func TestAcceptedLossIsAGapInFeeds(t *testing.T) {
 		s.sever(true, 3, 4)
 		time.Sleep(noticed)
 		s.ok(s.on(3, consistency.Quorum, "INSERT INTO check.t (p, c, v) VALUES (1, 1, 1)").Err)
-		s.failOverTo(1, "west&accept_loss=true", 3, 4)
+		s.failOverTo(1, "west&accept_data_loss=true", 3, 4)
 		standbyStory{s}.awaitWest(vnodes.Standby)
 		wantGap()
 		s.sever(false, 3, 4)

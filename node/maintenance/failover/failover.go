@@ -45,7 +45,7 @@ type Request struct {
 
 // errRisk refuses a failover that could lose acknowledged writes.
 var errRisk = invalid("the reachable nodes can't guarantee that they have every acknowledged write and schema change: " +
-	"review the plan with nodedb failover --dry-run, and pass --accept-loss to fail over anyway")
+	"review the plan with nodedb failover --dry-run, and pass --accept-data-loss to fail over anyway")
 
 // errDone ends a proposal that has become unnecessary.
 var errDone = errors.New("the datacenter has that status already")

@@ -59,6 +59,9 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 	if err != nil {
 		return err
 	}
+	if err := checkGivenUp(st, tm.Config, steps); err != nil {
+		return err
+	}
 	ownStep := metalog.Step{Host: m.ID, From: m.State, To: vnodes.StateJoining}
 	if len(steps) > 0 {
 		if replaced, _ := st.Member(steps[0].Host); replaced.State == vnodes.StateNormal && replaced.Weight > 0 {

@@ -42,7 +42,8 @@ func (tm *Manager) proposeStep(ctx context.Context, step metalog.Step) (*metalog
 
 // Remove removes a member that is permanently lost, or has not finished joining. Its ranges are streamed from their
 // other replicas, and its host id is never admitted again. Remove returns what is lost with all members being removed.
-func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeyspace, error) {
+// It gives up the last copy of rows only with acceptLoss.
+func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID, acceptLoss bool) ([]api.LostKeyspace, error) {
 	if err := tm.Log.CatchUp(ctx); err != nil {
 		return nil, err
 	}
@@ -59,10 +60,15 @@ func (tm *Manager) Remove(ctx context.Context, id vnodes.HostID) ([]api.LostKeys
 		if _, _, err := tm.Log.Propose(ctx, entry); err != nil {
 			return nil, err
 		}
-		return tm.Remove(ctx, id)
+		return tm.Remove(ctx, id, acceptLoss)
 	case alreadyRemoving:
 		return Losses(st), nil
 	case beginRemoval:
+	}
+	if !acceptLoss {
+		if err := checkLastCopies(st, []vnodes.HostID{id}, "pass --accept-data-loss to nodedb remove"); err != nil {
+			return nil, err
+		}
 	}
 	if err := tm.checkDiskSpace(ctx, st, step); err != nil {
 		return nil, err

@@ -138,7 +138,7 @@ func isLost(
 	switch {
 	case m.State == vnodes.StateRemoving:
 		return true
-	case !slices.Contains(joinWithout, m.Address) && !slices.Contains(joinWithout, m.ID.String()):
+	case !isNamedIn(joinWithout, m):
 		return false
 	}
 	me, ok := st.Member(self)

@@ -49,7 +49,7 @@ func awaitStatus(t *testing.T, n *localcluster.Node, holds func(api.Status) bool
 func TestFailoverAndReturn(t *testing.T) {
 	c, east, west := twoDatacenters(t)
 	host := e2e.HostFlag(east)
-	e2e.Says(t, 1, "name it with --from", "failover", host, "--yes")
+	e2e.Says(t, 1, "name it with --from", "failover", host, "--accept-data-loss")
 	e2e.Kill(t, west)
 	e2e.Says(t, 0, "every write acknowledged at QUORUM or SERIAL is kept", "failover", host, "--dry-run")
 	e2e.Says(t, 1, "nothing was changed", "failover", host)
@@ -118,7 +118,7 @@ func TestRemovingASurvivorOfAFailoverRequiresAcceptedLoss(t *testing.T) {
 	e2e.AllUp(t, e2e.Deadline(t, time.Minute), east, 3)
 	failover := []string{"failover", e2e.HostFlag(east), "--from", "west", "--yes"}
 	e2e.Says(t, 0, "is kept", failover...)
-	e2e.Says(t, 1, "--from west --accept-loss", "remove", dead.Address, e2e.HTTPHost(east))
-	e2e.Says(t, 0, "Also unreachable", append(failover, "--accept-loss")...)
-	e2e.Says(t, 0, "NOT GUARANTEED", "remove", dead.Address, e2e.HTTPHost(east))
+	e2e.Says(t, 1, "--from west --accept-data-loss", "remove", "--accept-data-loss", dead.Address, e2e.HTTPHost(east))
+	e2e.Says(t, 0, "Also unreachable", append(failover, "--accept-data-loss")...)
+	e2e.Says(t, 0, "NOT GUARANTEED", "remove", "--accept-data-loss", dead.Address, e2e.HTTPHost(east))
 }

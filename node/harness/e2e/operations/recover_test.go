@@ -23,7 +23,7 @@ func TestRecover(t *testing.T) {
 	for i := range rows {
 		e2e.Exec(t, client, fmt.Sprintf("INSERT INTO ks.t (k) VALUES (%d)", i))
 	}
-	if out, status := e2e.Run(t, nil, "recover", c.Nodes[0].Address, "--yes"); status != 1 || !strings.Contains(out, "nothing to recover") {
+	if out, status := e2e.Run(t, nil, "recover", c.Nodes[0].Address, "--accept-data-loss"); status != 1 || !strings.Contains(out, "nothing to recover") {
 		t.Errorf("recovery of a healthy cluster: status %d: %s", status, out)
 	}
 	e2e.Kill(t, c.Nodes[1:]...)
@@ -34,7 +34,7 @@ func TestRecover(t *testing.T) {
 	if out, status := e2e.Run(t, nil, "recover", c.Nodes[0].Address); status != 1 || !strings.Contains(out, "nothing was changed") || !strings.Contains(out, c.Nodes[2].Address) {
 		t.Errorf("recovery without a yes: status %d: %s", status, out)
 	}
-	if out, status := e2e.Run(t, nil, "recover", c.Nodes[0].Address, "--yes"); status != 0 || !strings.Contains(out, "continues with "+c.Nodes[0].Address) {
+	if out, status := e2e.Run(t, nil, "recover", c.Nodes[0].Address, "--accept-data-loss"); status != 0 || !strings.Contains(out, "continues with "+c.Nodes[0].Address) {
 		t.Fatalf("recovery: status %d: %s", status, out)
 	}
 	e2e.Exec(t, client, "CREATE TABLE ks.u (k int PRIMARY KEY)", "ALTER KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
