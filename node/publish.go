@@ -10,6 +10,8 @@ import (
 	"github.com/nodedb/nodedb/antientropy/purge"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/backup/snapshot"
+	"github.com/nodedb/nodedb/node/maintenance/topology"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -23,6 +25,16 @@ import (
 
 var storeChanged = fault.New("node/store-changed")
 
+// beforeApply returns what must be done before a state of the metadata log is stored, because a crash would skip it later.
+func beforeApply(snapshots *snapshot.Keeper, moves *topology.Manager) func(context.Context, *metalog.State, *metalog.State) error {
+	return func(ctx context.Context, st, next *metalog.State) error {
+		if err := snapshots.BeforeDrop(ctx, st, next); err != nil {
+			return err
+		}
+		return moves.Leftovers.Drop(ctx, st, next)
+	}
+}
+
 // applied publishes a state of the metadata log: storage first, so that what a view names exists.
 //
 // The log's goroutine may be ahead of the state that Start found when it opened the log: an older state changes nothing.
@@ -32,7 +44,7 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 	if n.cluster.View().Epoch > st.Epoch {
 		return
 	}
-	n.snapshots.BeforeDrop(n.cluster.published, st)
+	n.snapshots.KeepLogs(n.cluster.published, st)
 	last := cmp.Or(n.cluster.published, &metalog.State{})
 	if last.Generation != st.Generation {
 		n.witness.Forget()

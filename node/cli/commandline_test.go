@@ -23,6 +23,7 @@ var singleValued = map[string]string{
 		"hidden-ttl",
 	"backup":  "snapshot unless-since id to",
 	"restore": "id to as from-cluster",
+	"undrop":  "id as",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +
 		"sink-tls-key max-record-size",
 	"bench": "keys driver consistency keyspace addresses peer peer-binary binary sync peer-sync fill",
@@ -179,7 +180,7 @@ func TestCommandLines(t *testing.T) {
 		{"start -h ::1", "", "", "takes no value"},
 		{"-h localhost", "", "", "takes no value"},
 		{"cert ca d", "", "", `unexpected argument "d"`},
-		{"recover --host h --yes false", "yes", "false []", ""},
+		{"recover --host h --accept-data-loss false", "accept-data-loss", "false []", ""},
 		{"setguardrailsconfig g --json false", "json", "true [g false]", "is read as an argument"},
 		{"nodetool -u repair -pw --x -h h getendpoints k t -1", "password", "--x [k t -1]", ""},
 		{"nodetool -p 7199 -h h status", "host", "h []", "there is no JMX port"},

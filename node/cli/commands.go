@@ -14,7 +14,8 @@ func Commands(flights fs.FS) []*cli.Command {
 	return slices.Concat(
 		group("Run and query", StartCommand(), DemoCommand(flights), login(ShellCommand())),
 		group("Move data", login(LoadCommand()), login(UnloadCommand()), login(ImportCommand()),
-			login(BackupCommand(p)), login(RestoreCommand(p)), login(ChangesCommand(p)), login(UndoCommand())),
+			login(BackupCommand(p)), login(RestoreCommand(p)), login(UndropCommand(p)), login(ChangesCommand(p)),
+			login(UndoCommand())),
 		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
 			login(HotCommand()), login(JobsCommand()), login(TablespacesCommand()), login(TombstonesCommand()),
 			login(ProfileCommand())),

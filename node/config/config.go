@@ -159,8 +159,10 @@ type Config struct {
 	AcceptDataLoss bool `key:"accept_data_loss" default:"false" topic:"Cluster" help:"join although the nodes in replace or ignore_dead_nodes may have the only copy of some rows"`
 
 	// AutoSnapshot keeps the space of what is dropped until AutoSnapshotTTL has passed. A table opts out by allow_auto_snapshot = false.
-	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"false" topic:"Backup" help:"take a snapshot of a table before it is dropped or truncated"`
-	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept"`
+	AutoSnapshot    bool     `key:"auto_snapshot" live:"yes" default:"true" topic:"Backup" help:"keep a copy of the rows that DROP, TRUNCATE or a shorter keep deletes; see nodedb undrop"`
+	AutoSnapshotTTL Duration `key:"auto_snapshot_ttl" live:"yes" default:"168h" help:"how long an automatic snapshot is kept, unless the disk runs short"`
+	// SnapshotBeforeCleanup is off, because other nodes have those rows, and nodes are often added to free this space.
+	SnapshotBeforeCleanup bool `key:"snapshot_before_cleanup" live:"yes" default:"false" help:"take an automatic snapshot before deleting ranges that have moved to other nodes"`
 
 	// BackupPlace gets one backup of the whole cluster at each time, however many nodes share it.
 	BackupPlace string   `key:"backup_destination" default:"" help:"directory or s3://BUCKET/PREFIX for scheduled backups of the whole cluster; nodes that share it take turns; empty disables them"`

@@ -55,7 +55,8 @@ type Cluster struct {
 // errors go to the test's output. It is safe to call from parallel tests.
 func Start(t testing.TB, with ...Option) *Cluster {
 	t.Helper()
-	o := options{nodes: 1, settings: map[string]string{"data": t.TempDir()}}
+	// Copies of dropped tables would stay in memory until the test ends.
+	o := options{nodes: 1, settings: map[string]string{"data": t.TempDir(), "auto_snapshot": "false"}}
 	for _, option := range with {
 		option(&o)
 	}

@@ -19,6 +19,8 @@ type Snapshot struct {
 	Tables    []string   `json:"tables" doc:"KEYSPACE.TABLE"`
 	Encrypted bool       `json:"encrypted" doc:"the snapshot is encrypted on the node's disk; its files are served decrypted"`
 	Moved     bool       `json:"moved,omitempty" doc:"the snapshot keeps ranges that moved to other nodes; a backup of it has only those"`
+	Automatic bool       `json:"automatic,omitempty" doc:"the node took the snapshot by itself, and deletes it early if the disk runs short"`
+	Young     bool       `json:"young,omitempty" doc:"its tables were small and only minutes old; a node keeps the newest 1,000 of these"`
 	Logs      []uint32   `json:"logs,omitempty" doc:"the deleted change logs that the snapshot keeps for the next archive run"`
 	Lost      []LostSpan `json:"lost,omitempty" doc:"the tokens whose rows are incomplete, because the node was healing damage"`
 	Files     []File     `json:"files"`

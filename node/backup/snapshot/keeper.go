@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -55,6 +54,9 @@ type Keeper struct {
 	Incomplete func(row.StorageID) bool
 	// Unreadable reports whether a table is incomplete as a whole, and not only in the store's lost spans.
 	Unreadable func(row.StorageID) bool
+
+	ages   ages
+	budget budget
 }
 
 // Request describes a snapshot to take.
@@ -126,6 +128,12 @@ func (k *Keeper) flushPinned(ctx context.Context) (storage.Flushed, error) {
 func (k *Keeper) shelve(
 	st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table, flushed storage.Flushed,
 ) (*Snapshot, error) {
+	k.stamp(s, ttl)
+	return s, k.Shelf.Take(s, st, tables, flushed)
+}
+
+// stamp records who takes a snapshot, and when.
+func (k *Keeper) stamp(s *Snapshot, ttl time.Duration) {
 	s.HostID, s.Address, s.Taken = k.Self.String(), k.Cluster.Config().Listen, time.UnixMicro(k.Clock.Time()).UTC()
 	if m, ok := k.Cluster.View().Ring.Node(k.Self); ok {
 		s.Address = m.Address
@@ -137,46 +145,6 @@ func (k *Keeper) shelve(
 	if len(s.Logs) > 0 { // the archive compares it with the logs' timestamps, which stay ahead of a clock that was set back
 		s.Taken = time.UnixMicro(k.Clock.Stamp()).UTC()
 	}
-	return s, k.Shelf.Take(s, st, tables, flushed)
-}
-
-// BeforeDrop snapshots the tables that the next state drops or truncates, under a name that is the same on all nodes.
-// The change is already committed, so it proceeds even if the snapshot fails. st is the state applied last, or nil; the
-// caller is about to apply next. Deleted change logs are kept even without auto_snapshot.
-func (k *Keeper) BeforeDrop(st, next *metalog.State) {
-	if st == nil || st.Catalog == next.Catalog {
-		return
-	}
-	if k.keepLogs(st, next); !k.Cluster.Config().AutoSnapshot {
-		return
-	}
-	gone := slices.DeleteFunc(replaced(st.Catalog, next.Catalog), func(t *schema.Table) bool {
-		then, stays := next.Catalog.TableByStorage(t.Storage)
-		return stays && !keepsLess(t, then) || !allowsAutoSnapshot(t)
-	})
-	if len(gone) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), autoSnapshotTimeout)
-	defer cancel()
-	name := fmt.Sprintf("dropped-%s-%d", gone[0].Keyspace, gone[0].Storage)
-	if _, stays := next.Catalog.TableByStorage(gone[0].Storage); stays {
-		name = fmt.Sprintf("shortened-%s-%d", gone[0].Keyspace, next.Epoch)
-	}
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
-	if err == nil {
-		_, err = k.shelve(st, &Snapshot{Name: name}, time.Duration(k.Cluster.Config().AutoSnapshotTTL), gone, flushed)
-	}
-	if err != nil {
-		k.Logger.Error("automatic snapshot failed; the tables are dropped or truncated without a snapshot", "why", err)
-		return
-	}
-	k.Logger.Info("took an automatic snapshot before DROP or TRUNCATE", "name", name)
-}
-
-// keepsLess reports whether an ALTER TABLE shortens the retention of a series table, which removes points at once.
-func keepsLess(t, then *schema.Table) bool {
-	return t.Series != nil && then.Series.Keep > 0 && (t.Series.Keep == 0 || then.Series.Keep < t.Series.Keep)
 }
 
 func allowsAutoSnapshot(t *schema.Table) bool {
@@ -188,7 +156,7 @@ func allowsAutoSnapshot(t *schema.Table) bool {
 func (k *Keeper) BeforeCleanup(
 	ctx context.Context, st *metalog.State, name string, all []*schema.Table, holds func(*schema.Table) (bool, error),
 ) error {
-	if !k.Cluster.Config().AutoSnapshot || k.Shelf.Has(name) {
+	if !k.Cluster.Config().SnapshotBeforeCleanup || k.Shelf.Has(name) {
 		return nil
 	}
 	var tables []*schema.Table
@@ -202,7 +170,7 @@ func (k *Keeper) BeforeCleanup(
 			tables = append(tables, t)
 		}
 	}
-	if len(tables) == 0 {
+	if len(tables) == 0 || !k.hasRoom(name) {
 		return nil
 	}
 	flushed, err := k.Store.FlushForCheckpoint(ctx)
@@ -218,21 +186,36 @@ func (k *Keeper) BeforeCleanup(
 		return err
 	}
 	ttl := time.Duration(k.Cluster.Config().AutoSnapshotTTL)
-	if _, err := k.shelve(now, &Snapshot{Name: name, Moved: true}, ttl, tables, flushed); err != nil {
+	s, err := k.shelve(now, &Snapshot{Name: name, Moved: true, Automatic: true}, ttl, tables, flushed)
+	if err != nil {
 		return err
 	}
+	k.budget.add(s)
 	k.Logger.Info("took an automatic snapshot of the ranges that moved to other nodes", "name", name)
 	return nil
 }
 
-// Run deletes snapshots whose time to live or lease has passed, until ctx ends.
+// Run deletes snapshots whose time to live or lease has passed, and automatic ones that must give way, until ctx ends.
 func (k *Keeper) Run(ctx context.Context) {
-	step := func(context.Context, *background.Run) error {
-		err := k.Shelf.Expire(time.UnixMicro(k.Clock.Time()))
+	counted := false
+	step := func(_ context.Context, run *background.Run) (err error) {
+		if run.Ticked {
+			k.ages.pass(k.Cluster.View().Catalog.Highest)
+			err = k.Shelf.Expire(time.UnixMicro(k.Clock.Time()))
+		}
+		if !counted || run.Ticked && k.budget.bytes.Load() > 0 || k.isOverBudget() {
+			counted = true
+			err = errors.Join(err, k.giveWay())
+		} else if !run.Ticked {
+			run.Skip()
+		}
 		if err != nil {
 			k.Logger.Warn("cannot delete expired snapshots", "why", err)
+		} else if k.budget.bytes.Load() > 0 {
+			run.After(roomPeriod)
 		}
 		return err
 	}
-	background.Loop(ctx, background.Job{Name: "snapshot_expiry", Pause: expiryPeriod, Step: step})
+	job := background.Job{Name: "snapshot_expiry", AtStart: true, Tick: expiryPeriod, Wake: k.budget.woken(), Step: step}
+	background.Loop(ctx, job)
 }

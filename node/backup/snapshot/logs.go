@@ -37,8 +37,12 @@ func replaced(c, next *schema.Catalog) []*schema.Table {
 	})
 }
 
-// keepLogs snapshots the change logs that the next state deletes.
-func (k *Keeper) keepLogs(st, next *metalog.State) {
+// KeepLogs snapshots the change logs that the next state deletes, even without auto_snapshot. st is the state applied
+// last, or nil; the caller is about to apply next.
+func (k *Keeper) KeepLogs(st, next *metalog.State) {
+	if st == nil || st.Catalog == next.Catalog {
+		return
+	}
 	tables := LosingLogs(st.Catalog, next.Catalog)
 	if len(tables) == 0 {
 		return

@@ -81,10 +81,28 @@ type Shelf struct {
 
 	changing sync.Mutex
 	leases   leases
+
+	empty     []storeFile // nil until takeRows needs it
+	lastYoung string      // the folder of the newest young snapshot, which may be gone
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
 func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flushed storage.Flushed) error {
+	return h.put(s, st, tables, func(dir string) (map[string]uint32, error) {
+		var ids []row.StorageID
+		for _, t := range tables {
+			ids = append(ids, t.Storage)
+		}
+		err := h.Store.Checkpoint(dir, ids)
+		s.Lost = SpansOf(flushed.Lost(ids))
+		return nil, err
+	})
+}
+
+// put makes a snapshot of the files that fill puts into a new folder. fill returns the checksums of those that have none.
+func (h *Shelf) put(
+	s *Snapshot, st *metalog.State, tables []*schema.Table, fill func(dir string) (map[string]uint32, error),
+) error {
 	if !IsName(s.Name) {
 		return fmt.Errorf("%w %q: a name must have at most 128 characters, all of them letters, digits, _, . or -",
 			ErrInvalid, s.Name)
@@ -96,23 +114,37 @@ func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flu
 		return fmt.Errorf("%w %s already exists", ErrInvalid, s.Name)
 	}
 	s.Version, s.State = Version, encodeState(st)
-	var ids []row.StorageID
 	for _, t := range tables {
-		ids, s.Tables = append(ids, t.Storage), append(s.Tables, t.Keyspace+"."+t.Name)
+		s.Tables = append(s.Tables, t.Keyspace+"."+t.Name)
 	}
-	if err := h.markUnfinished(s.Name); err != nil {
+	if err := h.markUnfinished(s.Name, !s.Young); err != nil {
 		return err
 	}
-	err := h.Store.Checkpoint(dir, ids)
+	sums, err := fill(dir)
 	if err == nil {
-		s.Lost = SpansOf(flushed.Lost(ids))
-		err = h.describe(dir, s, nil)
+		err = h.describe(dir, s, sums)
 	}
 	if err != nil {
 		return errors.Join(err, h.remove(s.Name))
 	}
+	if s.Young { // it is not synced, so it keeps its mark
+		return nil
+	}
 	h.leases.renew(s.Name)
-	return h.unmark(s.Name)
+	return h.unmark(s.Name, true)
+}
+
+// writeFile creates a file. It may change data.
+func (h *Shelf) writeFile(path string, data []byte, sync bool) error {
+	f, err := h.FS.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err == nil && sync {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // AddCommits writes a snapshot's CommitsFile.
@@ -127,17 +159,12 @@ func (h *Shelf) AddCommits(name string, commits []row.Mutation) (Snapshot, error
 	for i := range commits {
 		data = commits[i].Append(data)
 	}
-	dir := h.FS.PathJoin(h.Dir, name)
-	f, err := h.FS.Create(h.FS.PathJoin(dir, CommitsFile), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return s, err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	dir, sum := h.FS.PathJoin(h.Dir, name), crc32.ChecksumIEEE(data)
+	if err := h.writeFile(h.FS.PathJoin(dir, CommitsFile), data, true); err != nil {
 		return s, err
 	}
 	s.Files = nil
-	err = h.describe(dir, &s, map[string]uint32{CommitsFile: crc32.ChecksumIEEE(data)})
+	err = h.describe(dir, &s, map[string]uint32{CommitsFile: sum})
 	return s, err
 }
 
@@ -156,19 +183,14 @@ func (h *Shelf) describe(dir string, s *Snapshot, sums map[string]uint32) error 
 		}
 		s.Files = append(s.Files, File{Name: name, Bytes: info.Size(), Written: info.ModTime().UnixNano(), CRC32: sums[name]})
 	}
-	path := h.FS.PathJoin(dir, description)
-	f, err := h.FS.Create(path+".tmp", vfs.WriteCategoryUnspecified)
+	if !s.Young {
+		return disk.WriteJSON(h.FS, dir, description, s)
+	}
+	text, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(json.NewEncoder(f).Encode(s), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	d, err := h.FS.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(h.FS.Rename(path+".tmp", path), d.Sync(), d.Close())
+	return h.writeFile(h.FS.PathJoin(dir, description), text, false)
 }
 
 // Has reports whether a complete snapshot of that name exists.
@@ -193,6 +215,9 @@ func (h *Shelf) read(name string) (s Snapshot, err error) {
 		return s, err
 	}
 	if err := errors.Join(json.NewDecoder(f).Decode(&s), f.Close()); err != nil {
+		if h.isMarked(name) {
+			return s, fmt.Errorf("%w %s is unfinished", ErrInvalid, name)
+		}
 		return s, fmt.Errorf("reading the metadata of snapshot %s: %w", name, err)
 	}
 	return s, nil
@@ -232,7 +257,10 @@ func (h *Shelf) Clear(name string) error {
 }
 
 func (h *Shelf) remove(name string) error {
-	_ = h.markUnfinished(name) // a full disk must not prevent the removal; only a crash would miss the mark
+	wasMarked := h.isMarked(name)
+	if !wasMarked {
+		_ = h.markUnfinished(name, true) // a full disk must not prevent the removal; only a crash would miss the mark
+	}
 	if err := h.FS.Remove(h.FS.PathJoin(h.Dir, name, description)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -240,7 +268,7 @@ func (h *Shelf) remove(name string) error {
 		return err
 	}
 	h.leases.forget(name)
-	return h.unmark(name)
+	return h.unmark(name, !wasMarked)
 }
 
 // Expire deletes the snapshots whose time is up or whose lease has ended, and what a crash left of a snapshot.

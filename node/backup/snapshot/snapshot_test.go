@@ -31,7 +31,7 @@ func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {
 	}
 	h.FS, err = disk.Cut{}.Clone(fs)
 	must(err)
-	must(h.markUnfinished("unfinished"))
+	must(h.markUnfinished("unfinished", true))
 	must(h.FS.MkdirAll("/snapshots/unfinished", 0o755))
 	must(h.FS.Link("/store/nodedb-format", "/snapshots/unfinished/000001.sst"))
 	must(h.Expire(now))

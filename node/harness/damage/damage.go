@@ -78,7 +78,7 @@ var patterns = []struct {
 	{History, regexp.MustCompile(`^history/`)},
 	{ColumnarCache, regexp.MustCompile(`^columns/\d+$`)},
 	{SnapshotMetadata, regexp.MustCompile(`^snapshots/[^/]+/snapshot\.json$`)},
-	{SnapshotFile, regexp.MustCompile(`^snapshots/[^/]+/`)},
+	{SnapshotFile, regexp.MustCompile(`^snapshots/[^/]+(/|~$)`)},
 	{HealingRecord, regexp.MustCompile(`^healing\.json$`)},
 	{SetAside, regexp.MustCompile(`^damaged/`)},
 	{Certificate, regexp.MustCompile(`^tls/`)},

@@ -53,6 +53,8 @@ var namedCommands = []string{
 	"nodetool snapshot {t} --tag first {http}",
 	"nodetool snapshot --kt-list {t} --tag second {http}",
 	"tombstones {http} -> {t}",
+	"shell {cql} -e TRUNCATE/**/{t}_copy",
+	"undrop {t}_copy --as {t}_back {http} -> : {t}_back",
 }
 
 // namedOtherwise are the commands that take a table and are not in namedCommands.

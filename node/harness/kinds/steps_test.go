@@ -38,6 +38,8 @@ var steps = []step{
 		applyAll: verifyAndRestore, check: checkRestored},
 	{operation: schema.FeatureMerge, variant: "after TRUNCATE", prepare: backUpAndTruncate,
 		applyAll: merge, check: checkMerged},
+	{operation: schema.FeatureMerge, variant: "by undrop", commands: []string{"undrop"}, prepare: saveAndTruncate,
+		applyAll: undrop, check: checkMerged},
 	{operation: schema.FeatureMerge, variant: "into newer rows", prepare: backUpAndChange,
 		applyAll: merge, check: checkKept},
 	{operation: schema.FeatureRestoreToTime, needs: logFamily, prepare: archiveAroundATime,

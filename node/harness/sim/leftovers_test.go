@@ -81,7 +81,7 @@ func TestLeftoverRowsAreNotServed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			snapshots := func(c *config.Config) { c.AutoSnapshot = true }
+			snapshots := func(c *config.Config) { c.SnapshotBeforeCleanup = true }
 			tellTopologyWith(t, 1, snapshots, leftoverMachines, 1, "'east': 4", func(s topologyStory) {
 				s.blockCleanup(true)
 				s.lowerAndDelete()

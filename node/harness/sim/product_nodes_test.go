@@ -61,7 +61,8 @@ func (r *productRun) configure(m *machine, c *config.Config) {
 	c.Join, c.JoinWithout = r.seedsOf(n.join), addresses(n.without)
 	c.StoragePort, c.GossipPort = c.StoragePort+n.portShift, c.GossipPort+n.portShift
 	c.Datacenter, c.Rack, c.NumTokens = n.dc, n.rack, n.tokens
-	c.AcceptOutdatedData, c.AutoSnapshot = n.acceptsOutdated, n.autoSnapshot
+	c.AcceptOutdatedData, c.AutoSnapshot, c.SnapshotBeforeCleanup = n.acceptsOutdated, n.autoSnapshot, n.autoSnapshot
+	c.AcceptDataLoss = n.replace != 0 || len(n.without) > 0
 	c.DynamoDBPort = dynamoDBPort
 	c.PurgeInterval = config.Duration(2 * time.Second)
 	c.S3Port, c.PostgresPort = s3Port, postgresPort

@@ -284,7 +284,7 @@ func TestAHintForADepartingReplicaReachesTheNewOne(t *testing.T) {
 func TestAutoSnapshotKeepsRangesThatMoved(t *testing.T) {
 	tellTopology(t, "east west", 0, "'east': 1", func(s topologyStory) {
 		s.fill(consistency.One, 10)
-		s.start(1, func(c *config.Config) { c.AutoSnapshot = true })
+		s.start(1, func(c *config.Config) { c.SnapshotBeforeCleanup = true })
 		s.ok(s.alter("'west': 1"))
 		time.Sleep(aMove)
 		s.wantHeld(1, 0)

@@ -69,7 +69,7 @@ func (tm *Manager) cleanUp(ctx context.Context, st *metalog.State) error {
 	unowned := unownedRangesOf(st, tm.Self)
 	if err := tm.snapshotUnowned(ctx, st, fmt.Sprint(snapshot.MovedPrefix, st.RingEpoch), unowned); err != nil {
 		return fmt.Errorf("cannot snapshot the ranges that this node no longer owns; cleanup waits until that "+
-			"succeeds or auto_snapshot is turned off: %w", err)
+			"succeeds or snapshot_before_cleanup is turned off: %w", err)
 	}
 	for _, f := range unowned {
 		for _, r := range f.ranges {

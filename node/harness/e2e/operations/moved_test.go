@@ -12,7 +12,7 @@ import (
 // After the replication factor went from 2 to 1, the nodes' automatic snapshots together hold the other copy of every row.
 func TestRowsThatAMoveDeletedAreRestored(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	c := e2e.NewCluster(t, 2, map[string]string{"auto-snapshot": "true"})
+	c := e2e.NewCluster(t, 2, map[string]string{"snapshot-before-cleanup": "true"})
 	e2e.Start(t, c, c.Nodes...)
 	n, undo, full := c.Nodes[0], t.TempDir(), t.TempDir()
 	e2e.StockShop(t, n, 2)
