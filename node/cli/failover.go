@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -61,7 +60,9 @@ func failOver(c *cli.Context) error {
 	}
 	query["expect"] = plan.Names()
 	shown := !plan.Guaranteed || len(plan.Down) > 0 // only a risk that the plan has shown can be accepted
-	query.Set("accept_data_loss", strconv.FormatBool(shown && c.Bool("accept-data-loss")))
+	if shown && c.Bool("accept-data-loss") {
+		query.Set("accept_data_loss", "true")
+	}
 	var done api.Failover
 	if err := callNode(c, http.MethodPost, host, "/v1/failover?"+query.Encode(), &done); err != nil {
 		return err
