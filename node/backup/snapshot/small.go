@@ -64,9 +64,16 @@ func (h *Shelf) takeRows(s *Snapshot, st *metalog.State, tables []*schema.Table,
 			return nil, err
 		}
 		for _, f := range h.empty {
-			if err := h.writeFile(h.FS.PathJoin(dir, f.name), slices.Clone(f.content), !s.Young); err != nil {
+			path := h.FS.PathJoin(dir, f.name)
+			if s.Young && h.lastYoung != "" && h.FS.Link(h.FS.PathJoin(h.lastYoung, f.name), path) == nil {
+				continue // a link costs less than a file
+			}
+			if err := h.writeFile(path, slices.Clone(f.content), !s.Young); err != nil {
 				return nil, err
 			}
+		}
+		if s.Young {
+			h.lastYoung = dir
 		}
 		sums := map[string]uint32{CommitsFile: crc32.ChecksumIEEE(rows)}
 		return sums, h.writeFile(h.FS.PathJoin(dir, CommitsFile), rows, !s.Young)

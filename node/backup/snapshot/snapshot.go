@@ -81,7 +81,9 @@ type Shelf struct {
 
 	changing sync.Mutex
 	leases   leases
-	empty    []storeFile // nil until takeRows needs it
+
+	empty     []storeFile // nil until takeRows needs it
+	lastYoung string      // the folder of the newest young snapshot, which may be gone
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.

@@ -59,7 +59,7 @@ func (tm *Manager) join(ctx context.Context, st *metalog.State, m *metalog.Membe
 	if err != nil {
 		return err
 	}
-	if err := tm.checkGivenUp(st, steps); err != nil {
+	if err := checkGivenUp(st, tm.Config, steps); err != nil {
 		return err
 	}
 	ownStep := metalog.Step{Host: m.ID, From: m.State, To: vnodes.StateJoining}

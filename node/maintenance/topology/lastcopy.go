@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/admin/api"
+	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -14,14 +15,14 @@ import (
 
 // checkGivenUp refuses a join that would lose rows with the member that this node replaces, or with those in
 // ignore_dead_nodes. Such a member counts even while it is up, because it may go down during the join.
-func (tm *Manager) checkGivenUp(st *metalog.State, replacement []metalog.Step) error {
-	if tm.Config.AcceptDataLoss {
+func checkGivenUp(st *metalog.State, c *config.Config, replacement []metalog.Step) error {
+	if c.AcceptDataLoss {
 		return nil
 	}
 	var givenUp []vnodes.HostID
 	for _, n := range st.Ring.Nodes() {
 		replaced := len(replacement) > 0 && replacement[0].Host == n.ID
-		if replaced || n.ID != tm.Self && isNamedIn(tm.Config.JoinWithout, n) {
+		if replaced || isNamedIn(c.JoinWithout, n) {
 			givenUp = append(givenUp, n.ID)
 		}
 	}

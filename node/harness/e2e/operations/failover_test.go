@@ -118,7 +118,7 @@ func TestRemovingASurvivorOfAFailoverRequiresAcceptedLoss(t *testing.T) {
 	e2e.AllUp(t, e2e.Deadline(t, time.Minute), east, 3)
 	failover := []string{"failover", e2e.HostFlag(east), "--from", "west", "--yes"}
 	e2e.Says(t, 0, "is kept", failover...)
-	e2e.Says(t, 1, "--from west --accept-loss", "remove", "--accept-data-loss", dead.Address, e2e.HTTPHost(east))
-	e2e.Says(t, 0, "Also unreachable", append(failover, "--accept-loss")...)
+	e2e.Says(t, 1, "--from west --accept-data-loss", "remove", "--accept-data-loss", dead.Address, e2e.HTTPHost(east))
+	e2e.Says(t, 0, "Also unreachable", append(failover, "--accept-data-loss")...)
 	e2e.Says(t, 0, "NOT GUARANTEED", "remove", "--accept-data-loss", dead.Address, e2e.HTTPHost(east))
 }
