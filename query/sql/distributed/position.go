@@ -90,7 +90,7 @@ type onePage struct {
 func newOnePage(params *exec.Params, q *query) onePage {
 	// A transaction's result ends with it, and that of a PostgreSQL client with its connection.
 	isBound := params.Buffer != nil || params.Draft != nil || q.plan.Settings != nil && q.plan.Settings.PID != 0
-	if isBound || params.PageSize <= 0 || !q.exec.Has(feature.PastColumnMarks) {
+	if isBound || params.PageSize <= 0 || !q.exec.Has(feature.PagePositions) {
 		return onePage{}
 	}
 	return onePage{q, params.PageSize}

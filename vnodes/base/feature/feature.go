@@ -11,6 +11,7 @@ func (f Feature) In(version byte) bool { return version >= byte(f) }
 // What the previous release lacks. RPC verbs, kinds of metadata entry and schema changes wait by themselves, and need a
 // line only if code asks first.
 const (
+	PagePositions   Feature = 20 // the paging states of SQL have a position
 	PastColumnMarks Feature = 20 // paging states of AS OF that notice other columns for gocql 1.x
 	InputMarks      Feature = 20 // a view of release 0.6.0 keeps its meaning in any database
 )
