@@ -2,7 +2,6 @@ package exec
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/schema"
 )

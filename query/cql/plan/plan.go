@@ -125,6 +125,7 @@ type Plan struct {
 	Warnings []Warning
 	// Written is Schema.Written: the statement is a client's CQL.
 	Written bool
+	millis  error // CheckMicros' error for a literal
 	// FloatKeys are the WHERE clauses and inserted keys for which ChangedFloats may find something.
 	FloatKeys      []*Where
 	convertsFloats bool

@@ -124,7 +124,7 @@ func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 		} else if err != nil {
 			return sqlstate.Default(sqlstate.InvalidTextRepresentation, err)
 		}
-		if err := checkTimes(&st.plan.Markers[i], m.Parameters[at], value, st.oids[at], format, c.input()); err != nil {
+		if err := checkTimes(&st.plan.Markers[i], m.Parameters[at], value, st.oids[at], format, c.input(st.plan)); err != nil {
 			return err
 		}
 		p.params.Values = append(p.params.Values, value)
