@@ -137,9 +137,9 @@ func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 // extra are the columns that a file with times may have beside the table's.
 func (a *apart) extra() (all []column) {
 	for _, c := range a.table.Columns[len(a.table.Key(true)):] {
-		all = append(all, column{cells.TimeName(c.Name), "times", 0}, column{cells.EndName(c.Name), "times", 0})
+		all = append(all, column{name: cells.TimeName(c.Name), kind: "times"}, column{name: cells.EndName(c.Name), kind: "times"})
 	}
-	return append(all, column{rowTimeName, "times", 0}, column{rowEndName, "times", 0})
+	return append(all, column{name: rowTimeName, kind: "times"}, column{name: rowEndName, kind: "times"})
 }
 
 // begin finds the markers of the columns, and starts to write.

@@ -118,11 +118,11 @@ func among(candidates []string) string {
 func (d *design) column(name string) column {
 	switch i := slices.Index(d.key, name); {
 	case i == 0:
-		return column{name, "partition_key", 0}
+		return column{name: name, kind: "partition_key"}
 	case i > 0:
-		return column{name, "clustering", int32(i - 1)}
+		return column{name: name, kind: "clustering", position: int32(i - 1)}
 	}
-	return column{name, "regular", -1}
+	return column{name: name, kind: "regular", position: -1}
 }
 
 func (d *design) statement(keyspace, name string) string {

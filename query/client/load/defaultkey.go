@@ -53,7 +53,7 @@ func (l *loader) beginWithDefaults(all []column) (columns []column, header strin
 	for _, c := range missing {
 		marker := slices.IndexFunc(columns, func(o column) bool { return o.name == c.name })
 		if marker < 0 {
-			marker, columns = len(columns), l.source.extend(column{c.name, "regular", -1})
+			marker, columns = len(columns), l.source.extend(column{name: c.name, kind: "regular", position: -1})
 		}
 		l.key.markers = append(l.key.markers, marker)
 		l.file.Notes = append(l.file.Notes, "the file has no field for the primary key column "+c.name+

@@ -294,7 +294,7 @@ func TestNaNIsNotRounded(t *testing.T) {
 func TestKeySetIsBounded(t *testing.T) {
 	account := (&budget.Pool{Request: 1 << 20, Total: 1 << 20}).Open()
 	keys := newKeySet(account)
-	stmt := &statement{columns: []column{{"k", "partition_key", 0}}, types: []*types.Type{types.IntType}}
+	stmt := &statement{columns: []column{{name: "k", kind: "partition_key"}}, types: []*types.Type{types.IntType}}
 	const rows = 100_000
 	for i := range int32(2 * rows) {
 		w := newRow(0, 0, "", 1)

@@ -28,7 +28,7 @@ func readValues(t *testing.T, text string, of *types.Type, pipe bool) (values []
 		return nil, err
 	}
 	defer in.Close()
-	o, columns := &Options{}, []column{{"k", "partition_key", 0}, {"v", "regular", -1}}
+	o, columns := &Options{}, []column{{name: "k", kind: "partition_key"}, {name: "v", kind: "regular", position: -1}}
 	file, err := formats.Open(in, o.file(t.Context(), columns))
 	if err != nil {
 		return nil, err

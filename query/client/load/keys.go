@@ -182,10 +182,10 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 }
 
 // finerKey is the reason for rejecting a row for which mergesRows holds.
-const finerKey = "the column keeps milliseconds and is part of the primary key, so a finer time could replace another " +
-	"row; round the times first, or load them into a table of a database"
+const finerKey = "the column keeps milliseconds and is part of the primary key or a unique index, so a finer time " +
+	"could replace another row; round the times first, or load them into a table of a database"
 
-// mergesRows reports whether a value that has lost precision is a time in the primary key.
+// mergesRows reports whether a value that has lost precision is a time that tells rows apart.
 func (c column) mergesRows(t *types.Type) bool {
-	return c.isKey() && t != formats.Microseconds && t.Contains(types.Timestamp)
+	return (c.isKey() || c.unique) && t != formats.Microseconds && t.Contains(types.Timestamp)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -303,7 +304,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err = l.checkCounters(); err != nil {
 		return nil, "", err
 	}
-	if err = l.fitUniqueIndexes(ctx, conn); err != nil {
+	if err = l.fitUniqueIndexes(ctx, conn, all); err != nil {
 		return nil, "", err
 	}
 	if err = l.readOptions(ctx, conn); err != nil {
@@ -336,10 +337,10 @@ func (l *loader) beginSource(all []column, made *design, hiddenKey string) (colu
 	switch {
 	case err != nil:
 	case l.drawsKey:
-		columns = l.source.numbered(column{hiddenKey, "partition_key", 0})
+		columns = l.source.numbered(column{name: hiddenKey, kind: "partition_key"})
 	case made != nil && made.number != "":
 		l.numbered = true
-		columns = l.source.numbered(column{made.number, "partition_key", 0})
+		columns = l.source.numbered(column{name: made.number, kind: "partition_key"})
 	}
 	return columns, header, err
 }
@@ -513,13 +514,22 @@ var (
 	uniqueInFlight    = sizes.Vary("load.uniqueInFlight", 128, 1)
 )
 
-// fitUniqueIndexes lowers the bounds of requests if the table has unique indexes.
-func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn) error {
-	options, err := schemaMapKeys(ctx, conn, "SELECT options FROM system_schema.indexes", l.keyspace, l.table, "indexes")
+// fitUniqueIndexes lowers the bounds of requests if the table has unique indexes, and marks their columns.
+func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn, columns []column) error {
+	indexes, err := schemaMaps(ctx, conn, "SELECT options FROM system_schema.indexes", l.keyspace, l.table, "indexes")
 	if err != nil {
 		return err
 	}
-	uniques := len(slices.DeleteFunc(options, func(name string) bool { return name != "unique" }))
+	uniques := 0
+	for _, options := range indexes {
+		if _, unique := options["unique"]; !unique {
+			continue
+		}
+		uniques++
+		for i, c := range columns {
+			columns[i].unique = c.unique || strings.Contains(", "+options["target"]+", ", ", "+types.QuoteName(c.name)+", ")
+		}
+	}
 	if uniques > 0 {
 		l.o.BatchRows = min(l.o.BatchRows, max(1, uniqueBatchValues/uniques))
 		l.o.InFlight = min(l.o.InFlight, uniqueInFlight)

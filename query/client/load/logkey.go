@@ -24,7 +24,8 @@ type logKey struct {
 
 // beginLog is beginSource for a log table.
 func (l *loader) beginLog(all []column) (columns []column, header string, err error) {
-	optional := func(name string) column { return column{name, "regular", -1} } // so that the source accepts rows without it
+	// The source accepts rows without a regular column.
+	optional := func(name string) column { return column{name: name, kind: "regular", position: -1} }
 	all = slices.Clone(all[:len(all)-logKeyColumns])
 	if len(l.file.Names) > 0 || l.file.Format == formats.NDJSON {
 		all = append(all, optional(schema.LogArrival))

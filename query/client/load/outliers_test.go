@@ -32,7 +32,7 @@ func loadText(t *testing.T, o *Options, text string, pipe bool, of ...*types.Typ
 		t.Fatal(err)
 	}
 	defer in.Close()
-	columns := []column{{"k", "partition_key", 0}, {"a", "regular", -1}, {"b", "regular", -1}}
+	columns := []column{{name: "k", kind: "partition_key"}, {name: "a", kind: "regular", position: -1}, {name: "b", kind: "regular", position: -1}}
 	file, err := formats.Open(in, o.file(t.Context(), columns))
 	if err != nil {
 		return loaded{err: err}

@@ -3,6 +3,8 @@ package load
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,12 +19,17 @@ var sharedStampRows = sizes.Vary("load.sharedStampRows", 8192, 3)
 
 // extensionsOf returns the names of the options that nodedb adds to a table. A server that is not nodedb has none.
 func extensionsOf(ctx context.Context, conn Conn, keyspace, table string) (names []string, err error) {
-	return schemaMapKeys(ctx, conn, "SELECT extensions FROM system_schema.tables", keyspace, table, "options")
+	all, err := schemaMaps(ctx, conn, "SELECT extensions FROM system_schema.tables", keyspace, table, "options")
+	for _, extensions := range all {
+		names = slices.AppendSeq(names, maps.Keys(extensions))
+	}
+	slices.Sort(names)
+	return names, err
 }
 
-// schemaMapKeys returns the keys of the maps that a SELECT finds in a table's rows of system_schema. It fails only if
-// another attempt may succeed; the error then names what was read.
-func schemaMapKeys(ctx context.Context, conn Conn, query, keyspace, table, what string) (keys []string, err error) {
+// schemaMaps returns the maps that a SELECT finds in a table's rows of system_schema. It fails only if another attempt
+// may succeed; the error then names what was read.
+func schemaMaps(ctx context.Context, conn Conn, query, keyspace, table, what string) (all []map[string]string, err error) {
 	var rows [][][]byte
 	res, err := conn.Query(ctx, query+" WHERE keyspace_name = ? AND table_name = ?",
 		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
@@ -36,11 +43,15 @@ func schemaMapKeys(ctx context.Context, conn Conn, query, keyspace, table, what 
 		if len(r) != 1 || len(r[0]) == 0 {
 			continue
 		}
-		for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(r[0]); it.Next(); it.Next() {
-			keys = append(keys, string(it.Value()))
+		m := map[string]string{}
+		for it := types.NewMap(types.VarcharType, types.BlobType, true).Elements(r[0]); it.Next(); {
+			key := string(it.Value())
+			it.Next()
+			m[key] = string(it.Value())
 		}
+		all = append(all, m)
 	}
-	return keys, nil
+	return all, nil
 }
 
 // sharesStamp reports whether a row of a series table may have the timestamp of the row before it. Of rows with the

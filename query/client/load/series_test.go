@@ -4,7 +4,7 @@ import "testing"
 
 // Of two values with one timestamp the greater wins, but in a file the later one must.
 func TestAChangedStaticValueGetsANewTimestamp(t *testing.T) {
-	columns := []column{{"host", "partition_key", 0}, {"rack", "static", -1}}
+	columns := []column{{name: "host", kind: "partition_key"}, {name: "rack", kind: "static", position: -1}}
 	l := &loader{stmt: &statement{columns: columns}, stamped: map[uint64]bool{0: false}, statics: map[uint64]uint64{}}
 	for i, r := range []struct {
 		host, rack string // no rack: it is unset

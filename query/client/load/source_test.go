@@ -38,10 +38,10 @@ func BenchmarkFlights(b *testing.B) {
 }
 
 func readFlights(b *testing.B, path string) (rows int) {
-	columns := []column{{"origin", "partition_key", 0}, {"month", "partition_key", 1}, {"time_hour", "clustering", 0}, {"flight", "clustering", 1}}
+	columns := []column{{name: "origin", kind: "partition_key"}, {name: "month", kind: "partition_key", position: 1}, {name: "time_hour", kind: "clustering"}, {name: "flight", kind: "clustering", position: 1}}
 	kinds := []*types.Type{types.VarcharType, types.IntType, types.TimestampType, types.IntType}
 	for _, name := range []string{"carrier", "dest", "tailnum", "arr_delay", "dep_delay", "air_time", "distance"} {
-		columns = append(columns, column{name, "regular", 0})
+		columns = append(columns, column{name: name, kind: "regular"})
 		kinds = append(kinds, types.VarcharType)
 	}
 	for i := 7; i < len(kinds); i++ {

@@ -19,6 +19,7 @@ type column struct {
 	name     string
 	kind     string // partition_key, clustering, static, regular; or times or optionalClustering
 	position int32
+	unique   bool // it is part of a unique index
 }
 
 // optionalClustering is the kind of a clustering column that a row may lack: see allowKeyPrefixes.
@@ -40,7 +41,7 @@ func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) 
 	for res.Next() {
 		if row := res.Row(); len(row) == 4 {
 			l.counters = l.counters || string(row[3]) == "counter"
-			columns = append(columns, column{string(row[0]), string(row[1]), types.Int32(row[2])})
+			columns = append(columns, column{name: string(row[0]), kind: string(row[1]), position: types.Int32(row[2])})
 		}
 	}
 	if err := res.Err(); err != nil {

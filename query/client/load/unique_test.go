@@ -29,7 +29,7 @@ func TestUniqueIndexesMakeBatchesSmall(t *testing.T) {
 	for want, options := range map[int][]string{DefaultBatchRows: {"target"}, 16: {"unique"}, 5: {"unique", "unique", "target", "unique"}} {
 		var l loader
 		l.o.BatchRows = DefaultBatchRows
-		if err := l.fitUniqueIndexes(t.Context(), indexes{options: options}); err != nil || l.o.BatchRows != want {
+		if err := l.fitUniqueIndexes(t.Context(), indexes{options: options}, nil); err != nil || l.o.BatchRows != want {
 			t.Errorf("%v: batches of %d rows, want %d: %v", options, l.o.BatchRows, want, err)
 		}
 	}
