@@ -226,8 +226,7 @@ func (s *script) build() error {
 		return s.eachName(s.ownerNamed(s.Owner).ofSchema)
 	case "CREATE TABLE":
 		if s.into != nil {
-			s.steps = append(s.steps, step{plan: s.into.Create}) // not s.add, which would reword CQL's errors
-			s.addQueryRows(s.into.Table, s.into.Query, false)
+			s.createInto()
 			return nil
 		}
 		return s.eachName(s.createTable)

@@ -214,10 +214,17 @@ func (n newTable) createAs() error {
 	return s.requireDraftFor(t)
 }
 
-// TableAs returns the statement that runs a CREATE TABLE … AS whose table CQL has planned. Unlike a table of createAs,
-// that table stays if the query fails.
+// TableAs returns the statement that runs a CREATE TABLE … AS whose table CQL has planned.
 func TableAs(into *sql.Into, keyspace string) *Statement {
 	return &Statement{DDL: &syntax.DDL{Kind: "CREATE TABLE"}, keyspace: keyspace, into: into}
+}
+
+// createInto adds the steps of a statement of TableAs. It does not use add, which would reword CQL's errors.
+func (s *script) createInto() {
+	create := s.into.Create.Body.(*plan.Change)
+	s.steps = append(s.steps, step{plan: s.into.Create})
+	s.undoneBy(dropPlan(&schema.Table{Keyspace: create.Keyspace, Name: create.Name}))
+	s.addQueryRows(s.into.Table, s.into.Query, false)
 }
 
 // StepsAsClient reports whether each step is audited, and has the timestamp and other parameters of the client's request.
