@@ -88,9 +88,11 @@ func TestPagingStateNoticesOtherColumns(t *testing.T) {
 func TestStatementWarnsOnceForAConnection(t *testing.T) {
 	_, n, s := smallTable(t)
 	e := restarted(n)
-	must(t, e, s, "CREATE TABLE samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) "+
-		"WITH series = {}")
-	for text, want := range map[string]int{"SELECT count(*) FROM samples WHERE tags = {'a': 'b'}": 1, "SELECT count(*) FROM t": 3} {
+	must(t, e, s, "CREATE KEYSPACE s3 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+		`CREATE TABLE s3.b (shard int, kind text, key text, id text, number int, closing blob STATIC, size bigint,
+		etag text, modified timestamp, content_type text, metadata frozen<map<text, text>>, headers frozen<map<text, text>>,
+		checksum text, writer text, upload text, version blob, parts blob, data blob, PRIMARY KEY (shard, kind, key, id, number))`)
+	for text, want := range map[string]int{"DELETE FROM s3.b WHERE shard = 0": 1, "SELECT count(*) FROM t": 3} {
 		p, got := testParams(), 0
 		p.Warned = new(Warned)
 		for range 3 {

@@ -58,6 +58,7 @@ func TestAKeyOfMillisecondsRefusesFinerTimes(t *testing.T) {
 		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, ?)", "params": ["#"]}`,
 		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, ?), (2, '2024-01-01')", "params": ["#"]}`,
 		`{"cql": "INSERT INTO ks.t JSON '{\"k\": 1, \"at\": \"#\"}'"}`,
+		`{"cql": "INSERT INTO ks.t (k, at) VALUES (1, from_json(?))", "params": ["\"#\""]}`,
 		`{"cql": "BEGIN BATCH INSERT INTO ks.p (k) VALUES ((1, '#')) APPLY BATCH"}`,
 	} {
 		f.overHTTP(t, strings.ReplaceAll(body, "#", fine), refused)
@@ -69,6 +70,14 @@ func TestAKeyOfMillisecondsRefusesFinerTimes(t *testing.T) {
 		if sum, err := f.loadText(t, "ks.t", name, text); sum.Rejects != 1 {
 			t.Errorf("%s: %+v, %v", name, sum, err)
 		}
+	}
+	if sum, err := f.loadText(t, "ks.u", "u.csv", "k,at\n2,"+fine+"\n3,2024-01-01\n"); sum.Rejects != 1 {
+		t.Errorf("a unique column: %+v, %v", sum, err)
+	}
+	document := &wire.Params{Consistency: 1, Values: [][]byte{[]byte(`"` + fine + `"`)}}
+	res, err := dial(t, f.Hosts()[0], false).Query(t.Context(), "INSERT INTO ks.t (k, at) VALUES (1, from_json(?))", document)
+	if got := outcome(res, err); !strings.Contains(got, refused) {
+		t.Errorf("a driver's from_json: %s", got)
 	}
 	f.want(t, "SELECT count(*), count(*) FILTER (WHERE at = '2024-01-31 10:00:00') FROM t", "[9|0]")
 }
@@ -134,6 +143,45 @@ func TestOnlyADriversAverageDropsItsFraction(t *testing.T) {
 	}
 }
 
+func TestOnlyADriversCollectionAverageDropsItsFraction(t *testing.T) {
+	f := enter(t, inKeyspace, "CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY, l list<int>, d set<double>);"+
+		"INSERT INTO ks.t (k, l, d) VALUES (1, [1, 2], {1, 2})")
+	const query, refused = "SELECT collection_avg(l) FROM ks.t", "drops the fraction"
+	expect(t, dial(t, f.Hosts()[0], true), [][2]string{{query, "cql int []"}})
+	f.overHTTP(t, `{"cql": "`+query+`"}`, refused)
+	f.want(t, query, refused)
+	for _, works := range []string{
+		"(SELECT avg(x) FROM unnest(l) x)", "CAST(collection_sum(l) AS double) / collection_count(l)", "collection_avg(d)",
+	} {
+		f.overHTTP(t, `{"cql": "SELECT `+works+` FROM ks.t"}`, "1.5")
+	}
+}
+
+func TestAnInsertNeverMixesStaticValues(t *testing.T) {
+	f := enter(t, inKeyspace, "CREATE KEYSPACE ks; CREATE TABLE ks.t (k int, c int, a text STATIC, b text STATIC, PRIMARY KEY (k, c))")
+	const rows = " FROM (VALUES (1, 1, 'z', 'a'), (1, 2, 'a', 'z')) v (k, c, a, b)"
+	f.want(t, "INSERT INTO t (k, c, a, b) SELECT *"+rows, "static columns of one partition")
+	f.want(t, "SELECT count(*) FROM t", "[0]")
+	f.want(t, "INSERT INTO t (k, c, a) SELECT k, c, 'same'"+rows, quietly)
+	f.want(t, "INSERT INTO t (k, a, b) SELECT DISTINCT ON (k) k, a, b"+rows+" ORDER BY k, c", quietly)
+	f.want(t, "INSERT INTO t (k, c, a, b) VALUES (2, 1, 'z', 'a'), (2, 2, 'a', 'z')", quietly)
+	f.want(t, "SELECT k, a, b FROM t ORDER BY k, c", "[1|z|a 1|z|a 2|a|z 2|a|z]")
+}
+
+func TestAnInsertWhoseNamesAndPositionsDisagree(t *testing.T) {
+	f := enter(t, inKeyspace, "CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY, a int, b int)")
+	const query = " SELECT 1 AS k, 2 AS b, 3 AS a"
+	f.want(t, "INSERT INTO t"+query, `("k", "b", "a") by name, or to ("k", "a", "b") by position`)
+	f.want(t, "SELECT count(*) FROM t", "[0]")
+	f.want(t, "INSERT INTO t (k, b, a)"+query, quietly)
+	f.want(t, "INSERT INTO t SELECT * FROM t", quietly)
+	f.want(t, "SELECT a, b FROM t", "[3|2]")
+	f.want(t, "CREATE SCHEMA s", "<nil>")
+	f.want(t, "CREATE TABLE s.t (k int PRIMARY KEY, a int, b int)", "<nil>")
+	f.want(t, "INSERT INTO s.t"+query, quietly)
+	f.want(t, "SELECT a, b FROM s.t", "[2|3]")
+}
+
 func TestAGeneratedKeyReplacesNoRow(t *testing.T) {
 	f := enter(t, inKeyspace, "CREATE KEYSPACE ks")
 	f.want(t, "CREATE TABLE t (id serial PRIMARY KEY, name text, other int)", "<nil>")
@@ -171,7 +219,8 @@ func TestAnInsertNeverMixesItsRows(t *testing.T) {
 	f.want(t, "INSERT INTO t (k, a, b) SELECT *"+rows+" RETURNING l", refused)
 	f.want(t, "INSERT INTO t (k, l) SELECT k, ARRAY[1]"+rows, refused)
 	f.want(t, "CREATE TABLE u PRIMARY KEY (k) AS SELECT *"+rows, refused)
-	f.want(t, "SELECT count(*) FROM u", "[0]")
+	f.want(t, "CREATE TABLE u PRIMARY KEY (k, a) AS SELECT *"+rows, "<nil>") // the failure has left no table
+	f.want(t, "SELECT count(*) FROM u", "[2]")
 	const values = "INSERT INTO ks.t (k, a, b) VALUES (1, 'z', 'a'), (1, 'a', 'z')"
 	driver, stamped := dial(t, f.Hosts()[0], false), &wire.Params{Consistency: 1, HasTimestamp: true, Timestamp: 1}
 	expect(t, driver, [][2]string{{"SET language = 'sql'", "done"}})

@@ -13,9 +13,10 @@ func TestRepeatedOrderAndNullElements(t *testing.T) {
 	c.want("SELECT c::text FROM k.t WHERE p = 0 ORDER BY c, c DESC LIMIT 1", "1") // in SQL, the first direction counts
 	for function, want := range map[string]string{
 		"min": `\[null, 2\]`, "max": `\[null, 2\]`, "count": "1", "collection_count": "2",
-		"collection_min": "2", "collection_max": "2", "collection_sum": "2", "collection_avg": "2",
+		"collection_min": "2", "collection_max": "2", "collection_sum": "2",
 	} {
 		c.cql("SELECT "+function+"([v, 2]) FROM k.t WHERE p = 0 AND c = 2", want)
 	}
+	c.cql("SELECT collection_avg([CAST(v AS double), 2]) FROM k.t WHERE p = 0 AND c = 2", "2")
 	c.cql("SELECT min([v, 2]) FROM k.t WHERE p = 0", `\[5, 2\]`)
 }

@@ -55,7 +55,7 @@ var probes = map[dialect.Rule]probe{
 	dialect.MovableKeys:    {oneRow, "UPDATE # SET k = 2 WHERE k = 1", showRows, "2=1", "1=1"},
 	dialect.Constraints:    {plainTable, "ALTER TABLE # ADD CHECK (v > k)", "INSERT INTO # (k, v) VALUES (1, 0)", "23514", "INSERT"},
 	dialect.SortedIndexes:  {plainTable, "CREATE INDEX ON # (v)", "EXPLAIN SELECT k FROM # ORDER BY v LIMIT 1", "_idx", "Scan"},
-	dialect.DeclaredOrder:  {plainTable, "INSERT INTO # SELECT 1 AS v, 2 AS k", showRows, "1=2", "2=1"},
+	dialect.DeclaredOrder:  {plainTable, "INSERT INTO # SELECT 1 AS v, 2 AS k", showRows, "1=2", "^42702"},
 	dialect.SQLColumnTypes: {"", "CREATE TABLE # (k int PRIMARY KEY, v float)", describe, "v double", "v float"},
 	dialect.EmptyKeys: {"CREATE TABLE # (k text PRIMARY KEY, v int)", "INSERT INTO # (k, v) VALUES ('', 1)",
 		showRows, "; =1", "may not be empty"},

@@ -58,19 +58,6 @@ func (c *client) warns(statements map[string]bool) {
 	}
 }
 
-func TestInsertSelectWarnsOfColumnOrder(t *testing.T) {
-	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "")
-	c.script(createKeyspace + "CREATE SCHEMA s; CREATE TABLE s.t (k int, b int, a int); " +
-		"CREATE TABLE ks.t (k int PRIMARY KEY, b int, a int)")
-	c.warns(map[string]bool{
-		"INSERT INTO s.t SELECT * FROM ks.t":                 true,
-		"INSERT INTO s.t SELECT k, b, a FROM ks.t":           false,
-		"INSERT INTO s.t (k, b, a) SELECT k, a, b FROM ks.t": false,
-		"INSERT INTO ks.t SELECT k, a, b FROM ks.t":          true,
-		"INSERT INTO ks.t SELECT * FROM ks.t":                false,
-	})
-}
-
 func TestFirstQueryWithoutASnapshotAtOneWarns(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int PRIMARY KEY)")

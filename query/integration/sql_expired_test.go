@@ -16,15 +16,15 @@ const keepsRollups = " WITH series = {'keep': '30d', 'rollup': '1h', 'keep_rollu
 func (c *sqlClient) expireBefore(point time.Time) {
 	c.t.Helper()
 	c.must("ALTER TABLE t WITH series = {'keep': '2d'}")
-	c.awaitCutoff(point)
+	c.awaitCutoff("t", point)
 }
 
-// awaitCutoff waits until the cut-off of table t is after a point.
-func (c *sqlClient) awaitCutoff(point time.Time) {
+// awaitCutoff waits until the cut-off of a table is after a point.
+func (c *sqlClient) awaitCutoff(table string, point time.Time) {
 	c.t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	cutoff := func() int64 {
-		t, _ := c.Engine().Executor().Catalog().Table("ks", "t")
+		t, _ := c.Engine().Executor().Catalog().Table("ks", table)
 		return t.Series.Cutoff()
 	}
 	for tick := time.Tick(5 * time.Millisecond); cutoff() <= point.UnixMilli(); {
@@ -104,7 +104,7 @@ func TestRollupsThatWereCopiedIntoANewTableAreRead(t *testing.T) {
 	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -40)
 	c.must("INSERT INTO t_1h (k, at, at_count, at_first, at_last) VALUES (1, %d, 5, %[1]d, %[1]d)", day.UnixMilli())
 	c.must("ALTER TABLE t WITH comment = 'any change starts a pass'")
-	c.awaitCutoff(day)
+	c.awaitCutoff("t", day)
 	c.gives("SELECT count(*) FROM t GROUP BY time_bucket('1h', at)", "5")
 }
 

@@ -11,24 +11,10 @@ import (
 func withRolledUpPoint(t *testing.T) *sqlClient {
 	c := startSQL(t, 1, 1)[0]
 	c.must(taggedPoints + keepsRollups)
-	c.warns("DELETE FROM t WHERE tags = {'host': 'b'}", "")
 	old := time.Now().AddDate(0, 0, -10)
 	c.must("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, %d, 1)", old.UnixMilli())
 	c.expireBefore(old)
 	return c
-}
-
-func TestDeleteWarnsOfTheRollupsThatItLeaves(t *testing.T) {
-	c := withRolledUpPoint(t)
-	const warning = "delete the same series from ks.t_1h"
-	c.warns("DELETE FROM t WHERE tags = {'host': 'a'}", warning)
-	c.warns("DELETE FROM t WHERE tags = {'host': 'a'} AND at > currentTimestamp() - 1h", "")
-	c.must("SET language = 'sql'")
-	c.warns("DELETE FROM t WHERE tags['host'] = 'a'", warning)
-	c.warns("DELETE FROM t WHERE v > 0", warning)
-	c.warns("DELETE FROM t WHERE tags['host'] = 'a' AND at > now() - interval '1 hour'", "")
-	c.warns("DELETE FROM t_1h WHERE tags['host'] = 'a'", "")
-	c.gives("SELECT count(*) FROM t WHERE at > '2000-01-01'", "0")
 }
 
 func TestTruncatedPointsDoNotReturnAsRollups(t *testing.T) {
@@ -39,36 +25,6 @@ func TestTruncatedPointsDoNotReturnAsRollups(t *testing.T) {
 	c.runAll("SET language = 'sql'", "ALTER TABLE t_1h RENAME TO kept", "ALTER TABLE kept RENAME TO t_1h", on)
 	c.gives("SELECT count(*) FROM t_1h", "1")
 	c.runAll("TRUNCATE t", off, on, off, "TRUNCATE t", "TRUNCATE t_1h", on)
-}
-
-func TestAggregatesExplainStalenessMarks(t *testing.T) {
-	c := startSQL(t, 1, 1)[0]
-	c.runAll(taggedPoints+" WITH series = {}", "INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, 1000, 1)")
-	const inCQL, inSQL = "SELECT count(*), avg(v) FROM t WHERE tags = {'host': 'a'}", "SELECT avg(v) FROM t x"
-	c.warns(inCQL, "")
-	c.warns(inSQL, "")
-	c.must("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, 2000, NaN)")
-	c.warns(inCQL, "v <> 'NaN'")
-	c.warns(inSQL, "v <> 'NaN'")
-	c.warns("SELECT at, max(v) FROM t WHERE tags IN ({'host': 'a'}, {'host': 'b'}) GROUP BY tags, at", "v <> 'NaN'")
-	c.warns("SELECT avg(v) FROM t WHERE v <> 'NaN'", "")
-	c.warns("SELECT v FROM t x", "")
-}
-
-func TestACountOfSamplesWarnsOfStalenessMarks(t *testing.T) {
-	c := startSQL(t, 1, 1)[0]
-	c.runAll("CREATE TABLE samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time)) WITH series = {}",
-		"INSERT INTO samples (tags, time, value) VALUES ({'job': 'a'}, 1000, NaN)")
-	const warning = "includes Prometheus' staleness marks"
-	c.warns("SELECT count(*) FROM samples WHERE tags = {'job': 'a'}", warning)
-	c.warns("SELECT count(*) FROM samples WHERE tags = {'job': 'a'} AND value < 5 ALLOW FILTERING", "")
-	c.must("SET language = 'sql'")
-	c.warns("SELECT count(*) FROM samples", warning)
-	c.warns("SELECT count(*) FROM samples WHERE value > 5", warning)
-	c.warns("SELECT tags['job'], count(value) FROM samples GROUP BY 1", warning)
-	c.warns("SELECT count(*) FROM samples WHERE value <> 'NaN'", "")
-	c.warns("SELECT count(DISTINCT tags), max(time) FROM samples", "")
-	c.warns("DELETE FROM samples WHERE tags['job'] = 'a'", "")
 }
 
 func TestDeletingACounterWarnsUnlessAllReplicasAnswer(t *testing.T) {

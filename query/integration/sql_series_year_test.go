@@ -45,15 +45,11 @@ func TestNoAggregateLeavesOutExpiredPointsSilently(t *testing.T) {
 		c.refuses("SELECT count(*) FROM t x GROUP BY "+key, nil, "their rollups cannot answer")
 		c.warns("SELECT count(*) FROM t x WHERE at > now() - interval '1 day' GROUP BY "+key, "")
 	}
-	for i, from := range []string{
+	for _, from := range []string{
 		"(VALUES ('a')) hosts (h), LATERAL (SELECT at FROM t WHERE tags['host'] = h) s", "(SELECT DISTINCT at, v FROM t) s",
 	} {
 		c.refuses("SELECT count(*) FROM "+from+" GROUP BY time_bucket('1 day', at)", nil, "their rollups cannot answer")
-		if bounded := "SELECT count(*) FROM " + from + " WHERE " + since(0); i == 0 { // the bound doesn't reach the scan
-			c.warns(bounded, "this result leaves them out")
-		} else {
-			c.refuses(bounded, nil, "cannot use their rollups")
-		}
+		c.refuses("SELECT count(*) FROM "+from+" WHERE "+since(0), nil, "cannot use their rollups")
 	}
 	c.gives("SELECT sum(n) FROM (SELECT count(*) AS n FROM (SELECT DISTINCT time_bucket('1 day', at) AS d FROM t) s "+
 		"GROUP BY date_trunc('month', d)) months", "10")

@@ -16,6 +16,14 @@ func (st *Statement) roundedAverage(p *plan.Plan) *types.Type {
 	return nil
 }
 
+// checkCollectionAverages applies plan.Select.CheckCollectionAverages to the CQL of other clients than drivers.
+func (st *Statement) checkCollectionAverages(p *plan.Plan) error {
+	if sel, ok := p.Body.(*plan.Select); ok && st.Client.Interface != dialect.Driver {
+		return sel.CheckCollectionAverages()
+	}
+	return nil
+}
+
 // planAverage has SQL answer a query with such an average.
 func (st *Statement) planAverage(of *types.Type) (*plan.Plan, error) {
 	if !st.SQLDisabled {

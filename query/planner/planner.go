@@ -152,6 +152,9 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 	names := st.names()
 	names.Written, names.Decide = true, st.decide
 	p, err := plan.Prepare(parsed, names, st.Keyspace)
+	if err == nil {
+		err = st.checkCollectionAverages(p)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -5,8 +5,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -29,31 +31,56 @@ func (b *writeBinder) findEqualKeys(given int) {
 			keys = append(keys, s.Values[i])
 		case i < given:
 			others = append(others, s.Values[i])
-			hasList = hasList || c.Type.Kind == types.List && c.Type.IsMultiCell()
+			hasList = hasList || isGrowingList(c)
 		}
 	}
 	if others == nil || keys == nil {
 		return
 	}
+	b.w.Repeated = b.differing(keys, others, hasList)
+}
+
+// findMixedStatics sets Mixed to the partitions to which the rows of an INSERT give different static values.
+func (b *writeBinder) findMixedStatics(given int) {
+	s := b.w.Blind
+	var keys, statics []*eval.Expr
+	hasList := false
+	for i, c := range s.Columns {
+		switch {
+		case c.Kind == schema.PartitionKey && (i < given || !plan.IsNumberedKey(b.t, c)):
+			keys = append(keys, s.Values[i])
+		case c.Kind == schema.Static && i < given:
+			statics, hasList = append(statics, s.Values[i]), hasList || isGrowingList(c)
+		}
+	}
+	if statics != nil && len(keys) == len(b.t.PartitionKey) && len(b.st.Values) != 1 && !eval.AnyEffects(keys...) {
+		b.w.Mixed = b.differing(keys, statics, hasList)
+	}
+}
+
+func isGrowingList(c *schema.Column) bool { return c.Type.Kind == types.List && c.Type.IsMultiCell() }
+
+// differing returns the keys for which the input has different values. With hasList, equal ones count too, because the
+// elements of their lists would add up.
+func (b *writeBinder) differing(keys, values []*eval.Expr, hasList bool) operators.Node {
 	input, columns := b.w.Input, []*eval.Expr(nil)
 	for _, key := range keys { // one value may fill several columns
 		if !slices.Contains(columns, key) {
 			columns = append(columns, key)
 		}
 	}
-	if hasList { // the elements of equal rows would add up
+	if hasList {
 		count := &eval.Call{Name: "count", Args: []*eval.Expr{eval.Integer(1)}, As: b.column("count", bigint)}
 		groups := distinct(input, columns...)
 		groups.Calls = []*eval.Call{count}
-		b.w.Repeated = filter(groups, eval.Compare(">", count.As, eval.Integer(1)))
-		return
+		return filter(groups, eval.Compare(">", count.As, eval.Integer(1)))
 	}
-	hashed, hash := b.computed(input, eval.Custom("hash", bigint, eval.Record(nil, others...), hashOf))
+	hashed, hash := b.computed(input, eval.Custom("hash", bigint, eval.Record(nil, values...), hashOf))
 	least := &eval.Call{Name: "min", Args: []*eval.Expr{hash}, As: b.column("min", bigint)}
 	most := &eval.Call{Name: "max", Args: []*eval.Expr{hash}, As: b.column("max", bigint)}
 	groups := distinct(hashed, columns...)
 	groups.Calls = []*eval.Call{least, most}
-	b.w.Repeated = filter(groups, eval.Compare("<>", least.As, most.As))
+	return filter(groups, eval.Compare("<>", least.As, most.As))
 }
 
 func hashOf(_ *eval.Run, value []byte) []byte {
@@ -70,9 +97,17 @@ func (w *Write) Upserts() bool {
 	return w.Kind == "INSERT" && !w.Unique && (w.Key == nil || w.Change == w.Blind)
 }
 
+const cardinalityViolation = "21000"
+
+// MixedError is the error of a statement for which Mixed has a row.
+func (w *Write) MixedError() error {
+	return sqlstate.Errorf(cardinalityViolation, "several rows of the statement write the static columns of one "+
+		"partition (%.200s), and table %s can keep only one value of each: write the static columns with an INSERT of "+
+		"their own, which has one row for each partition", QuoteColumns(w.Table.PartitionKey), w.Table.Name)
+}
+
 // RepeatedError is the error of a statement for which Repeated has a row.
 func (w *Write) RepeatedError() error {
-	const cardinalityViolation = "21000"
 	if !w.Upserts() {
 		return sqlstate.Errorf(cardinalityViolation,
 			"ON CONFLICT DO UPDATE cannot affect a row a second time: the statement has two rows with one key")

@@ -76,78 +76,89 @@ func (s *Scan) noteBuckets(keys []*eval.Expr) {
 	}
 }
 
-// noteBucketsBelow is noteBuckets for the scans whose time has another column above a subquery, a union or a shared WITH query.
-func (b *binder) noteBucketsBelow(n operators.Node, keys []*eval.Expr) {
+// noteBucketsBelow is noteBuckets for the scans whose time has another column above a subquery, a union or a shared WITH
+// query. where are the conditions between the node and its aggregate.
+func (b *binder) noteBucketsBelow(n operators.Node, keys, where []*eval.Expr) {
 	b.check()
 	n, over := below(n)
-	keys = over(keys...)
+	keys, where = over(keys...), over(where...)
 	switch n := n.(type) {
 	case *Scan:
-		n.aggregated = true
+		n.aggregated = append(n.aggregated, where)
 		n.noteBuckets(keys)
+	case *operators.Filter:
+		b.noteBucketsBelow(n.Input, keys, slices.Concat(where, n.Where))
 	case *operators.Group:
 		if len(n.Calls) == 0 { // as for DISTINCT; another is rewritten or noted by itself
-			var inner []*eval.Expr
-			for _, key := range keys {
-				inner = append(inner, substitute(key, n.As, n.Keys))
-			}
-			b.noteBucketsBelow(n.Input, inner)
+			b.noteBucketsBelow(&operators.Project{Input: n.Input, Exprs: n.Keys, As: n.As}, keys, where)
 		}
 	case *operators.Lateral:
-		b.noteBucketsBelow(n.Input, keys)
-		b.noteBucketsBelow(n.Sub, keys)
+		b.noteBucketsBelow(n.Input, keys, where)
+		b.noteBucketsBelow(n.Sub, keys, where)
 	case *operators.Shared:
-		b.noteBucketsBelow(n.Input, keys)
+		b.noteBucketsBelow(n.Input, keys, where)
 	default:
 		for _, input := range n.Shape().Inputs {
-			b.noteBucketsBelow(*input, keys)
+			b.noteBucketsBelow(*input, keys, where)
 		}
 	}
 }
 
-// CheckExpired fails if a query needs the expired points of the scan's table, and their rollups can't stand for them. It
-// returns a warning for an aggregate or a DELETE that leaves some of them out.
+// CheckExpired fails if a statement needs the expired points of the scan's table, and their rollups can't stand for them.
+// It returns a warning for an aggregate without a bound of the time, which is about the kept points.
 func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
-	series := s.Table.Series
-	if series == nil || series.Oldest == math.MinInt64 || s.lacksExpired == "" && !s.aggregated && !s.ofDelete {
+	if s.Table.Series == nil || s.Table.Series.Oldest == math.MinInt64 {
 		return nil
 	}
-	r := SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
+	if s.ofDelete || s.lacksExpired != "" && s.aggregated == nil {
+		return s.checkPeriod(x, s.Where)
+	}
+	for _, above := range s.aggregated {
+		warnings = append(warnings, s.checkPeriod(x, slices.Concat(s.Where, above))...)
+	}
+	return slices.Compact(warnings)
+}
+
+// checkPeriod is CheckExpired for the times that meet some conditions.
+func (s *Scan) checkPeriod(x *eval.Run, where []*eval.Expr) (warnings []string) {
+	series, r := s.Table.Series, SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
 	r.Time = s.time()
-	for _, e := range s.Where {
+	for _, e := range where {
 		if !r.narrow(x, e) && r.Time != nil {
 			first, last := operators.PeriodOf(x, r.Time, e, series.Cutoff()-series.Ticks(longestKeep), series.Cutoff())
 			r.First, r.Last = max(r.First, first), min(r.Last, last)
 		}
 	}
-	isRolledUp := func(tick int64) bool {
-		return series.Cutoff()-series.Ticks(series.KeepRollup) <= tick && tick < series.Cutoff()
-	}
-	switch step := series.Ticks(series.Rollup); {
+	switch {
 	case r.First >= series.Cutoff() || r.First > r.Last:
-	case s.ofDelete:
-		return plan.AddCaution(nil, plan.KeptRollupsWarning(s.Table, r.First))
+	case s.ofDelete && !s.withRollups:
+		eval.FailAs(sqlstate.FeatureNotSupported, "the points of %s before %s have expired, and this DELETE cannot find "+
+			"their rollups: add the condition %s, or delete by the partition key or tags and whole steps of time alone",
+			s.Table.FullName(), series.TimeOf(series.Cutoff()).Format(time.RFC3339), s.keptCondition())
 	case s.lacksExpired != "":
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	case !s.withRollups:
 		return eval.Must(plan.CheckExpired(s.Table, r.First, r.Last))
-	case isRolledUp(r.First) && r.First%step != 0, isRolledUp(r.Last) && (r.Last+1)%step != 0:
-		eval.FailAs(sqlstate.FeatureNotSupported, "a bound of the time divides a step of the rollups of %s, whose points "+
-			"have expired: put the bounds on multiples of %[2]s, as with time_bucket('%[2]s', …)",
-			s.Title(), s.Table.Options.Map("series")["rollup"])
+	case plan.DividesRollup(series, r.First, r.Last):
+		eval.Fail(plan.DividedRollupError(s.Table))
 	}
 	return nil
+}
+
+// keptCondition is the text of a condition that the kept points meet.
+func (s *Scan) keptCondition() string {
+	at, series := s.Table.Clustering[0], s.Table.Series
+	if at.Type.Kind == types.Bigint {
+		return fmt.Sprint(at.Name, " >= ", series.Cutoff())
+	}
+	return at.Name + " >= " + types.QuoteString(series.TimeOf(series.Cutoff()).Format(time.RFC3339))
 }
 
 func (s *Scan) expiredMessage(why string) string {
 	t := s.Table
 	cutoff := t.Series.TimeOf(t.Series.Cutoff()).Format(time.RFC3339)
-	bound := types.QuoteString(cutoff)
-	if t.Clustering[0].Type.Kind == types.Bigint {
-		bound = fmt.Sprint(t.Series.Cutoff())
-	}
 	return fmt.Sprintf("the points of %s before %s have expired, and their rollups cannot answer this query: %s; "+
-		"add the condition %s >= %s, or query table %s", s.Title(), cutoff, why, t.Clustering[0].Name, bound, t.CompanionName())
+		"add the condition %s, or query table %s", s.Title(), cutoff, why, s.keptCondition(), t.CompanionName())
 }
 
 // expired is the rewriting of one Group.
@@ -166,17 +177,12 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 	}
 	bottom, over := below(g.Input)
 	s, ok := bottom.(*Scan)
-	if ok && s.deleted {
-		return g
-	}
-	if ok && s.countsStaleMarks(g.Calls) {
-		b.plan.CautionStaleCount(s.Table)
-	}
 	byTime := ok && s.hasExpired() && s.groupsByTime(over(g.Keys...))
-	if len(g.Calls) > 0 || !ok || byTime {
-		b.noteBucketsBelow(g.Input, g.Keys)
+	deletes := ok && s.deleted
+	if !deletes && (len(g.Calls) > 0 || !ok || byTime) {
+		b.noteBucketsBelow(g.Input, g.Keys, nil)
 	}
-	if !ok || !s.hasExpired() || g.Seed != nil && len(g.Keys) > 0 || !byTime && !s.isAboutAPeriod(g, over(g.Keys...)) {
+	if !ok || !s.hasExpired() || g.Seed != nil && len(g.Keys) > 0 || !byTime && !deletes && !s.isAboutAPeriod(g, over(g.Keys...)) {
 		return g
 	}
 	table := b.plan.Catalog.Keyspaces[s.Table.Keyspace].Companion(s.Table)
@@ -208,7 +214,8 @@ func (b *binder) withExpired(g *operators.Group) operators.Node {
 	if e.why != "" || !byTime && e.masked != nil {
 		return g
 	}
-	s.withRollups, e.rollups.aggregated = true, true
+	s.withRollups, e.rollups.aggregated = true, [][]*eval.Expr{nil}
+	e.rollups.ofDelete = deletes && e.rollups.hasExpired()
 	steps.final.Input = &operators.Union{Inputs: []operators.Node{old, recent}, Columns: recent.Shape().Makes}
 	return steps.out
 }
@@ -237,6 +244,9 @@ func (e *expired) group(like *operators.Group) operators.Node {
 	cutoff := eval.Constant(at.Type, types.AppendInt64(nil, e.points.Table.Series.Cutoff()))
 	where := []*eval.Expr{eval.Compare("<", at, cutoff)}
 	for _, c := range e.points.Where { // a step counts if all of it meets the conditions
+		if e.points.skipsMarks(c) { // so did the query that wrote the rollups
+			continue
+		}
 		if name := e.skipsNaN(c); name != "" && e.numbers == "" {
 			e.numbers = name
 			where = append(where, eval.Compare(">", e.stored(name+schema.RollupCount, eval.Integer(0)), eval.Constant(bigint, make([]byte, 8))))
@@ -410,6 +420,6 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 // noteWindow has an aggregate over a window warn of expired points, as one of a group does.
 func (b *binder) noteWindow(w *operators.Window) {
 	if eval.FoldOf(w.Call.Name) != nil && slices.ContainsFunc(b.Scans, func(s *Scan) bool { return s.Table.Series != nil }) {
-		b.noteBucketsBelow(w.Input, nil)
+		b.noteBucketsBelow(w.Input, nil, nil)
 	}
 }

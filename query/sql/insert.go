@@ -46,6 +46,7 @@ func (b *writeBinder) insert() {
 		b.conflict()
 	} else {
 		b.findEqualKeys(given)
+		b.findMixedStatics(given)
 	}
 }
 
@@ -171,7 +172,7 @@ func (b *writeBinder) insertValues(s *RowStatement) {
 func (b *writeBinder) insertQuery(s *RowStatement) {
 	r, names := b.query(b.st.Query, b.with), b.st.Table.Columns
 	if names == nil {
-		b.warnOfColumnOrder(r.fields)
+		b.checkColumnOrder(r.fields)
 	}
 	if names == nil && b.matchesByName() {
 		for _, f := range r.fields {

@@ -270,7 +270,13 @@ func (k *block) grouping(sel *syntax.Select, items []field) lifter {
 		k.later = append(k.later, having)
 	}
 	lift := lifter{block: k, keys: slices.Clone(g.Keys), sets: sets}
-	if sel.Group != nil || g.Calls != nil || sel.Having != nil || k.groupings != nil {
+	grouped := sel.Group != nil || g.Calls != nil || sel.Having != nil || k.groupings != nil
+	if g.Calls != nil && k.readsSamples() {
+		k.skipMarks(&k.node)
+	} else if !grouped && k.readsSamples() {
+		k.skipMarksInWindows(k.node, later)
+	}
+	if grouped {
 		if lift.rows, g.Input = operators.Outputs(k.node), k.node; len(sets) == 1 {
 			k.node = k.groupOnce(sets[0])
 		} else {

@@ -53,6 +53,9 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 			"%s is not supported in SQL; CQL functions can be used only as scalar functions of constants and "+
 				"the columns of one table", k.title(e))
 	}
+	if stored := len(k.within) > 0 || k.inSchema; !stored { // a text of an earlier release keeps its meaning
+		eval.Check(p.Body.(*plan.Select).CheckCollectionAverages())
+	}
 	c := k.column(k.title(e), p.Columns[0].Type)
 	if c.Type.IsJSONText() {
 		c.Type = eval.JSONColumn

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -33,6 +34,7 @@ type SeriesEnd struct {
 	Oldest bool           // else the newest
 	Rows   int            // so many points are enough, with all others of the same tick
 	Fields []row.ColumnID // only the points that have a value in each of these count
+	Marked []row.ColumnID // and no staleness mark in these
 }
 
 // SeriesRead returns nil if the scan has to read rows, as of an ordinary table.
@@ -69,10 +71,19 @@ func (s *Scan) SeriesRead(x *eval.Run, need eval.Set) *SeriesRead {
 	r.Constants = r.Constants.Or(ofKey)
 	r.OfKey, _ = within(s.Where, ofKey)
 	_, perRow := within(s.Where, r.Constants)
-	if perRow = slices.DeleteFunc(perRow, func(e *eval.Expr) bool { return r.narrow(x, e) }); len(perRow) == 0 {
+	if perRow = slices.DeleteFunc(perRow, func(e *eval.Expr) bool { return s.skipsMarks(e) || r.narrow(x, e) }); len(perRow) == 0 {
 		r.End = s.endOf(x, r)
 	}
+	if r.End != nil && slices.ContainsFunc(s.Where, s.skipsMarks) {
+		r.End.Marked = []row.ColumnID{plan.SampleValues(t).ID}
+	}
 	return r
+}
+
+// skipsMarks reports whether a condition of the scan leaves out its staleness marks.
+func (s *Scan) skipsMarks(e *eval.Expr) bool {
+	c := plan.SampleValues(s.Table)
+	return e.Op == eval.OpUnmarked && c != nil && e.Args[0].Relabelled() == s.selectorOf(c.Name)
 }
 
 // isPlainKey reports whether a clustering key's bytes give the value as it was written.
@@ -214,7 +225,7 @@ func (b *binder) passOn(p *operators.Project, column *eval.Expr) *eval.Expr {
 	if i := slices.IndexFunc(p.Exprs, column.Equal); i >= 0 {
 		return b.columns[p.As[i]]
 	}
-	copied := b.columnFor(schema.NanosColumn, column.Type, column)
+	copied := b.columnFor(column.Name, column.Type, column)
 	p.Exprs, p.As = append(slices.Clip(p.Exprs), column), append(slices.Clip(p.As), copied.Index)
 	return copied
 }

@@ -33,12 +33,30 @@ func (b *writeBinder) deleteBySeries(k *block) bool {
 	where := build.Equal(build.Names(b.t.PartitionKey)...)
 	if time := b.current(at); bounded {
 		where, s.Columns = b.scan.BySeries(true).Where, slices.Concat(s.Columns, []*schema.Column{at, at})
-		s.Values = append(s.Values, call("min", time.Type, time), call("max", time.Type, time))
+		s.Values = append(s.Values, b.wholeStep(call("min", time.Type, time), false), b.wholeStep(call("max", time.Type, time), true))
 	}
 	s.Plan = b.use(build.Delete(build.NameOf(b.t), where))
 	b.w.Blind, b.w.Counts, b.input = s, call("count", bigint), g
 	b.scan.deleted = true
 	return true
+}
+
+// wholeStep moves the time of an expired point to the first or the last tick of its step, whose rollup is deleted.
+func (b *writeBinder) wholeStep(time *eval.Expr, last bool) *eval.Expr {
+	if !b.scan.hasExpired() {
+		return time
+	}
+	step, cutoff := b.t.Series.Ticks(b.t.Series.Rollup), b.t.Series.Cutoff()
+	return eval.Custom("step", time.Type, time, func(_ *eval.Run, value []byte) []byte {
+		tick := types.Int64(value)
+		if tick >= cutoff {
+			return value
+		}
+		if tick = types.FloorDiv(tick, step) * step; last {
+			tick += step - 1
+		}
+		return types.AppendInt64(nil, tick)
+	})
 }
 
 // selectsSeries reports whether all conditions on the scan either look at nothing but a series' key, or bound the time.

@@ -45,6 +45,8 @@ type Write struct {
 	Arbiters []*schema.Index
 	// Repeated returns the keys that the input has more than once, if that is an error.
 	Repeated operators.Node
+	// Mixed returns the partitions to which the input gives different static values, or is nil.
+	Mixed operators.Node
 
 	// Key names each row, which is then read and written in one lightweight transaction. nil: no row is read.
 	Key *RowStatement
@@ -102,6 +104,9 @@ func (w *Write) Shape() operators.Shape {
 	s := operators.Shape{Name: w.Kind, Inputs: []*operators.Node{new(operators.Node(w.Input))}, Makes: eval.ColumnsOf(w.Current...)}
 	if w.Repeated != nil {
 		s.Inputs = append(s.Inputs, &w.Repeated)
+	}
+	if w.Mixed != nil {
+		s.Inputs = append(s.Inputs, &w.Mixed)
 	}
 	return s
 }

@@ -63,7 +63,8 @@ func oneWriteOf(st *Statement) *OneWrite {
 	if t := w.Table; !t.SQL || !t.Transactional() || t.Masked() || len(t.Statics) > 0 {
 		return nil
 	}
-	if len(st.Scans) > 1 || st.Locks || st.Effects || w.InSteps || w.Repeated != nil || w.Pinned != nil || w.Subqueries != nil {
+	if len(st.Scans) > 1 || st.Locks || st.Effects || w.InSteps || w.Repeated != nil || w.Mixed != nil ||
+		w.Pinned != nil || w.Subqueries != nil {
 		return nil
 	}
 	returning, top := projectionOf(st.Root)

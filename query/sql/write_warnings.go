@@ -1,10 +1,11 @@
 package sql
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -18,14 +19,17 @@ func (w *Write) review(p *plan.Plan) {
 			p.ReviewServed(s.Plan.Writes())
 		}
 	}
-	if w.Kind == "DELETE" && w.Scan != nil {
-		w.Scan.ofDelete = true // it may find no point of a series that has rollups
+	if w.Kind == "DELETE" && w.Scan != nil && w.Scan.hasExpired() {
+		w.Scan.ofDelete = p.Catalog.Keyspaces[w.Table.Keyspace].Companion(w.Table) != nil
 	}
 }
 
-// warnOfColumnOrder warns if the query of an INSERT without a column list fits the table both by name and by position,
-// with different results.
-func (b *writeBinder) warnOfColumnOrder(fields []field) {
+// checkColumnOrder refuses an INSERT without a column list in a keyspace, if its query fits the table both by name and by
+// position, with different results.
+func (b *writeBinder) checkColumnOrder(fields []field) {
+	if dialect.DeclaredOrder.On(b.t) {
+		return
+	}
 	var named []*schema.Column
 	declared := b.t.Declared()
 	for _, f := range fields {
@@ -39,15 +43,11 @@ func (b *writeBinder) warnOfColumnOrder(fields []field) {
 	if slices.Equal(named, placed) {
 		return
 	}
-	how, filled := "by position, not by name", placed
-	if b.matchesByName() {
-		isStar := func(item syntax.Item) bool { return item.Kind == syntax.Star }
-		if sel := b.st.Query.Select; sel != nil && slices.ContainsFunc(sel.Items, isStar) { // the user chose no order
-			return
-		}
-		how, filled = "by name, not by position", named
+	isStar := func(item syntax.Item) bool { return item.Kind == syntax.Star }
+	if sel := b.st.Query.Select; sel != nil && slices.ContainsFunc(sel.Items, isStar) && b.matchesByName() {
+		return // the user chose no order
 	}
-	b.Cautions.Caution(fmt.Sprintf("This INSERT matches columns %s: it writes (%.200s) of its query to (%.200s) of "+
-		"table %s. To choose the order, list the columns after the table's name",
-		how, QuoteColumns(named), QuoteColumns(filled), b.t.Name))
+	b.at = b.st.Table.At
+	eval.FailAs(sqlstate.AmbiguousColumn, "this INSERT could write its query's columns to (%.200s) by name, or to "+
+		"(%.200s) by position: add one of these lists after the table's name", QuoteColumns(named), QuoteColumns(placed))
 }

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -19,18 +20,22 @@ import (
 // the count would tell which rows exist.
 func (r *request) sendCounted(w *plan.Write, req *coordinator.WriteRequest) (*Result, error) {
 	var rows int64
-	for i := range req.Writes {
-		rows += int64(max(1, len(req.Writes[i].Mutation.Rows)))
+	own := req.Writes
+	if w.Table.Has(schema.TraitRollups) {
+		own = slices.DeleteFunc(slices.Clone(own), func(c coordinator.Write) bool { return c.Table != w.Table })
+	}
+	for i := range own {
+		rows += int64(max(1, len(own[i].Mutation.Rows)))
 	}
 	me, err := r.asker()
 	if err == nil {
-		err = r.lockDeleted(w, req.Writes)
+		err = r.lockDeleted(w, own)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if w.Remove != plan.RemoveNothing && me.mayLookUp(w.Table) {
-		live, err := r.liveRows(w, req.Writes, nil)
+		live, err := r.liveRows(w, own, nil)
 		switch {
 		case r.ctx.Err() != nil:
 			return nil, r.ctx.Err()

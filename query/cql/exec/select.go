@@ -56,7 +56,6 @@ func (r *request) selectRows(sel *plan.Select) (*Result, error) {
 	if err := w.checkExpired(); err != nil {
 		return nil, err
 	}
-	w.warnOfStaleMarks()
 	res := &Result{}
 	w.result(res)
 	res.home, res.lent = &r.x.results, w.lent
@@ -650,7 +649,7 @@ func (w *walk) row() (full bool, err error) {
 	if terms := w.r.params.Terms; terms != nil && !terms.Has(w.key, w.reader.Clustering, w.reader.Row, w.r.env.Now) {
 		return false, nil
 	}
-	if w.sel.Distinct || w.o.skipsPartition() {
+	if w.sel.Distinct || w.o.skipsPartition() || w.sel.Samples != nil && w.atStaleMark() {
 		return false, nil
 	}
 	if w.o.full() && !w.o.open {

@@ -1,11 +1,15 @@
 package exec
 
 import (
+	"bytes"
 	"math"
 
+	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -57,24 +61,83 @@ func timesOf(env *plan.Env, where *plan.Where) (first, last int64, ok bool) {
 	if n := len(slices); n > 0 {
 		in = series.Span{Start: slices[0].Start, End: slices[n-1].End}
 	}
-	d := series.Definition{Layout: series.Layout{Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc}}
-	first, last = d.TimesOf(in)
+	first, last = layoutOf(t).TimesOf(in)
 	return first, last, true
 }
 
-// warnOfStaleMarks tells the client why an aggregate of Prometheus' samples is NaN.
-func (w *walk) warnOfStaleMarks() {
-	if !w.sel.Grouped || plan.TagsOf(w.sel.Table) == nil {
-		return
+// atStaleMark reports whether the row at hand is a staleness mark.
+func (w *walk) atStaleMark() bool {
+	v, _ := w.sel.Samples.Eval(&w.r.env) // reading a column cannot fail
+	return len(v) == 8 && plan.IsStaleMark(types.Float64(v))
+}
+
+// deleteRollups appends the deletion of the rollups whose points a DELETE of a partition covers. It fails if the DELETE
+// covers only some of a rollup's expired points.
+func (m *mutator) deleteRollups(dst []coordinator.Write, p plan.Partition) ([]coordinator.Write, error) {
+	t := m.w.Table
+	if m.w.Remove == plan.RemoveNothing || !t.Has(schema.TraitRollups) {
+		return dst, nil
 	}
-	const lengthBytes = 4
-	columns := w.r.plan.Columns
-	for i, rest := 0, w.o.rows; len(rest) > 0; i++ {
-		value := rest[lengthBytes:][:max(0, types.Int32(rest))]
-		if columns[i%len(columns)].Type.Kind == types.Double && len(value) == 8 && math.IsNaN(types.Float64(value)) {
-			w.r.warnings = append(w.r.warnings, plan.StaleMarkWarning(w.sel.Table)...)
-			return
-		}
-		rest = rest[lengthBytes+len(value):]
+	spans, _, err := m.w.Where.Slices(&m.r.env)
+	if m.w.Remove == plan.RemovePartition {
+		spans = []storeapi.Slice{{}}
 	}
+	for i := 0; i < len(spans) && err == nil; i++ {
+		first, last := ticksIn(t, series.Span{Start: spans[i].Start, End: spans[i].End})
+		dst, err = m.deleteSteps(dst, t, p, first, last)
+	}
+	return dst, err
+}
+
+// deleteSteps is deleteRollups for the ticks from first to last of one table. Its rollup table may have rollups too.
+func (m *mutator) deleteSteps(
+	dst []coordinator.Write, t *schema.Table, p plan.Partition, first, last int64,
+) ([]coordinator.Write, error) {
+	k, s := m.r.x.Catalog().Keyspaces[t.Keyspace], t.Series
+	// A window that is due may be in the middle of its summary, which has an older timestamp than this DELETE.
+	due := s.WindowStart(s.Due(m.r.sources().Now()))
+	if k == nil || k.Companion(t) == nil || first >= due || first > last {
+		return dst, nil
+	}
+	rollups, key := k.Companion(t), m.w.Where.Clustering
+	withinTicks := m.w.Remove == plan.RemoveRows || len(key) > 1 || len(key) == 1 && len(key[0].Columns) > 1
+	if plan.DividesRollup(s, first, last) || withinTicks && (plan.HasRollupAt(s, first) || plan.HasRollupAt(s, last)) {
+		return nil, plan.DividedRollupError(t)
+	}
+	h, lastStep := row.EmptyHeader, last
+	if last != math.MaxInt64 {
+		lastStep = max(last, math.MinInt64+s.Ticks(s.Rollup)) - s.Ticks(s.Rollup) + 1
+	}
+	switch {
+	case m.w.Remove == plan.RemovePartition:
+		h.Deletion = m.stamp
+	case m.w.Remove == plan.RemoveRows || first > lastStep:
+		return dst, nil
+	default:
+		steps := layoutOf(rollups).SpanOf(first, lastStep)
+		h.Ranges = []row.RangeDeletion{{Start: steps.Start, End: steps.End, Timestamp: m.stamp}}
+	}
+	deletion := row.Mutation{Storage: rollups.Storage, Token: p.Token, Key: p.Key, Header: h.Append(nil)}
+	return m.deleteSteps(append(dst, coordinator.Write{Table: rollups, Mutation: deletion}), rollups, p, first, last)
+}
+
+func layoutOf(t *schema.Table) *series.Definition {
+	return &series.Definition{Layout: series.Layout{Time: t.Clustering[0].Type.Kind, Desc: t.Clustering[0].Desc}}
+}
+
+// ticksIn returns the ticks at which a span has rows. REQUIRES: the time is a timestamp or a bigint.
+func ticksIn(t *schema.Table, in series.Span) (first, last int64) {
+	at := t.Clustering[0]
+	excludes := func(tick int64) bool {
+		key, _ := at.Type.AppendKey(nil, types.AppendInt64(nil, tick), at.Desc) // eight bytes are a valid time
+		return tick != math.MinInt64 && tick != math.MaxInt64 && !in.Holds(key) &&
+			(len(in.Start) <= len(key)+1 || !bytes.HasPrefix(in.Start, key))
+	}
+	if first, last = layoutOf(t).TimesOf(in); excludes(first) {
+		first++
+	}
+	if excludes(last) {
+		last--
+	}
+	return first, last
 }

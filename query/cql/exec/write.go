@@ -155,7 +155,7 @@ func (m *mutator) append(dst []coordinator.Write, p plan.Partition) ([]coordinat
 	if err := m.r.env.Retain(mutationCopies * size); err != nil {
 		return nil, err
 	}
-	return append(dst, coordinator.Write{Table: m.w.Table, Mutation: mutation}), nil
+	return m.deleteRollups(append(dst, coordinator.Write{Table: m.w.Table, Mutation: mutation}), p)
 }
 
 // mutator builds one statement's mutations.

@@ -10,18 +10,11 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 )
 
-// warnOfRemains tells the client of a DELETE what may be left of a partition's data.
+// warnOfRemains tells the client of a DELETE what may be left of a counter.
 func (m *mutator) warnOfRemains(p plan.Partition) {
-	t := m.w.Table
-	switch {
-	case m.w.Inserts || m.w.Updates:
-	case m.w.Counter && !m.awaitsAllReplicas(p):
+	if m.w.Counter && !m.w.Inserts && !m.w.Updates && !m.awaitsAllReplicas(p) {
 		m.r.caution(fmt.Sprintf("An increment can bring back part of a deleted counter of %s until all replicas have "+
-			"the deletion. If the counter may be used again, delete it at consistency level ALL", t.FullName()))
-	case t.Series != nil && (m.w.Remove != plan.RemoveNothing || len(m.w.Cells) > 0):
-		if first, _, ok := timesOf(&m.r.env, m.w.Where); ok {
-			m.r.caution(plan.KeptRollupsWarning(t, first))
-		}
+			"the deletion. If the counter may be used again, delete it at consistency level ALL", m.w.Table.FullName()))
 	}
 }
 

@@ -87,6 +87,8 @@ func (p *Plan) requireExact(c *schema.Column, values []*Expr) error {
 		case x == nil:
 		case x.rounded, x.Op == OpCall && x.Func.Name == "fromjson" && HasFinerTime(x.Args[0].Value):
 			return FinerTimeError(c.Name)
+		case x.Op == OpCall && x.Func.Name == "fromjson" && x.Type.Contains(types.Timestamp):
+			x.Func = withExactTimes(*x.Func, c)
 		case x.Op == OpMarker:
 			p.Markers[x.Index].ExactFor = c.Name
 		case x.Op == OpCall && !x.Type.Contains(types.Timestamp): // such as to_date, which drops more on purpose
@@ -97,6 +99,18 @@ func (p *Plan) requireExact(c *schema.Column, values []*Expr) error {
 		}
 	}
 	return nil
+}
+
+// withExactTimes returns a from_json that checks its text when it runs.
+func withExactTimes(f Function, c *schema.Column) *Function {
+	decode := f.Call
+	f.Call = func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
+		if HasFinerTime(args[0]) {
+			return nil, FinerTimeError(c.Name)
+		}
+		return decode(env, e, args)
+	}
+	return &f
 }
 
 // losesDigits reports whether a literal is finer than its type.

@@ -59,7 +59,7 @@ var functionDocs = []FunctionTopic{
 		{"collection_min(list_or_set) → element", "Smallest element."},
 		{"collection_max(list_or_set) → element", "Largest element."},
 		{"collection_sum(list_or_set) → element", "Sum of numeric elements."},
-		{"collection_avg(list_or_set) → element", "Mean of numeric elements."},
+		{"collection_avg(list_or_set) → element", "Mean of numeric elements. Only the CQL of drivers accepts integers and decimals, and drops the fraction."},
 		{"map_keys(map) → set", "Keys of a map."},
 		{"map_values(map) → list", "Values of a map."},
 	}},

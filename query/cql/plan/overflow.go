@@ -2,6 +2,7 @@ package plan
 
 import (
 	"math"
+	"slices"
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
@@ -90,4 +91,20 @@ func (s *Select) RoundedAverage() *types.Type {
 		}
 	}
 	return nil
+}
+
+// CheckCollectionAverages refuses a collection_avg that drops its fraction. Only a driver's CQL may have one, because its
+// application decodes Cassandra's type.
+func (s *Select) CheckCollectionAverages() error {
+	rounds := func(x *Expr) bool {
+		return x.hasCall(func(call *Expr) bool {
+			return call.Func.Keyspace == "" && call.Func.Name == "collection_avg" && !kindOf(call.Type, types.Float, types.Double)
+		})
+	}
+	if !slices.ContainsFunc(s.Exprs, rounds) && !slices.ContainsFunc(s.Aggregates, func(a *Aggregate) bool { return rounds(a.Arg) }) {
+		return nil
+	}
+	return wire.Errorf(wire.CodeInvalid, "collection_avg() of integers or decimals drops the fraction. Write "+
+		"(SELECT avg(x) FROM unnest(…) x), or CAST(collection_sum(…) AS double) / collection_count(…)").
+		WithState(sqlstate.FeatureNotSupported)
 }

@@ -201,7 +201,6 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 			return nil, err
 		}
 		p.reviewWrites()
-		p.reviewCounts()
 		if err := CheckStreams(p.Writes()); err != nil {
 			return nil, err
 		}

@@ -76,11 +76,14 @@ func (s *Select) planReduction() {
 	if s.Near != nil {
 		use(s.Near.column)
 	}
+	if s.Samples != nil {
+		use(s.Samples.Column)
+	}
 	slices.Sort(used)
 	used = slices.Compact(used)
 	s.planElements(used)
 	var folded []*Aggregate
-	if s.Grouped && !s.Distinct && s.Sort == nil && s.GroupCall == nil &&
+	if s.Grouped && !s.Distinct && s.Sort == nil && s.GroupCall == nil && s.Samples == nil &&
 		!slices.ContainsFunc(s.Aggregates, needsRows) {
 		folded = s.Aggregates
 	}

@@ -35,6 +35,8 @@ type Select struct {
 	GroupBy int
 	// GroupCall is a function of the clustering column after those that groups are told apart by, too; nil without.
 	GroupCall *Expr
+	// Samples is nil, or the column in which a staleness mark keeps a row out of the aggregates: see IsStaleMark.
+	Samples *Expr
 
 	Filtering    bool // ALLOW FILTERING was written
 	Distinct     bool
@@ -106,6 +108,9 @@ func (c *compiler) selectStatement(st *cql.Select) (*Select, error) {
 	}
 	for i := 0; s.JSON && i < len(s.Exprs); i++ {
 		s.Exprs[i] = c.plan.shownInJSON(s.Exprs[i])
+	}
+	if values := SampleValues(c.table); values != nil && c.plan.Written && HasAggregates(s.Aggregates) {
+		s.Samples = &Expr{Op: OpColumn, Index: slices.Index(c.table.Columns, values), Column: values, Type: values.Type}
 	}
 	c.finish(s)
 	s.Bindings = bindingsOf(st, c.table, c.resolved)
@@ -613,7 +618,7 @@ func (s *Select) onlyCounts() bool {
 			return false
 		}
 	}
-	only := true
+	only := s.Samples == nil
 	s.eachColumn(func(x *Expr) { only = only && (x.Column.Kind == schema.PartitionKey || x.Column.Kind == schema.Static) })
 	return only
 }

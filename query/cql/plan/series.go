@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -95,17 +94,6 @@ func CheckExpired(t *schema.Table, first, last int64) (warnings []string, _ erro
 		expired, rollups).WithState(sqlstate.FeatureNotSupported)
 }
 
-// StaleMarkWarning is about an aggregate of a table that has given NaN. It is nil if the table has no staleness marks.
-func StaleMarkWarning(t *schema.Table) []string {
-	for _, c := range t.Regulars {
-		if MayHaveStaleMarks(t, c) {
-			return []string{fmt.Sprintf("an aggregate of %s is NaN, which Prometheus stores as a staleness mark. To leave "+
-				"those points out, add a condition such as %s <> 'NaN'", t.FullName(), types.QuoteName(c.Name))}
-		}
-	}
-	return nil
-}
-
 // SampleValues returns the column with the values of a table that Prometheus' remote write fills, or nil.
 func SampleValues(t *schema.Table) *schema.Column {
 	if c, ok := t.Column("value"); ok && t.Name == "samples" && MayHaveStaleMarks(t, c) {
@@ -114,34 +102,27 @@ func SampleValues(t *schema.Table) *schema.Column {
 	return nil
 }
 
-// CautionStaleCount warns of a count of Prometheus' samples without a condition that excludes NaN. Unlike a sum, a count
-// doesn't show whether it has met a staleness mark.
-func (p *Plan) CautionStaleCount(t *schema.Table) {
-	p.Warn(WarnAlways, fmt.Sprintf("a count of %s includes Prometheus' staleness marks, which PromQL doesn't count. To leave "+
-		"them out, add the condition value <> 'NaN'", t.FullName()))
+// staleMark is the NaN with which Prometheus ends a series. Any other NaN is a sample.
+const staleMark = 0x7ff0000000000002
+
+// IsStaleMark reports whether a number is Prometheus' staleness mark. Aggregates leave out the rows that have one in
+// SampleValues, as PromQL's functions do. Other statements see those rows, so that a copy of the table is whole.
+func IsStaleMark(v float64) bool { return math.Float64bits(v) == staleMark }
+
+// HasRollupAt reports whether a tick of a table with 'keep_rollup' may be left only as part of a rollup.
+func HasRollupAt(s *schema.Series, tick int64) bool {
+	return s.Oldest != math.MinInt64 && s.Cutoff()-s.Ticks(s.KeepRollup) <= tick && tick < s.Cutoff()
 }
 
-// reviewCounts applies CautionStaleCount to a query in CQL.
-func (p *Plan) reviewCounts() {
-	sel, ok := p.Body.(*Select)
-	if !ok || !slices.ContainsFunc(sel.Aggregates, func(a *Aggregate) bool { return a.Kind == AggCount || a.Kind == AggCountRows }) {
-		return
-	}
-	values := SampleValues(sel.Table)
-	mayExcludeNaN := func(r *Relation) bool { return r.Columns[0] == values && r.Op != cql.Greater && r.Op != cql.GreaterEq }
-	if values != nil && !slices.ContainsFunc(sel.Where.Filters, mayExcludeNaN) {
-		p.CautionStaleCount(sel.Table)
-	}
+// DividesRollup reports whether the ticks from first to last have only a part of the expired points of some rollup.
+func DividesRollup(s *schema.Series, first, last int64) bool {
+	step := s.Ticks(s.Rollup)
+	return HasRollupAt(s, first) && first%step != 0 || HasRollupAt(s, last) && (last+1)%step != 0
 }
 
-// KeptRollupsWarning is about a DELETE of a series table's points from a tick on. It is "" unless some of that time is
-// left only as rollups.
-func KeptRollupsWarning(t *schema.Table, first int64) string {
-	s := t.Series
-	if s.KeepRollup == 0 || s.Oldest == math.MinInt64 || first >= s.Cutoff() {
-		return ""
-	}
-	return fmt.Sprintf("the points of %s.%s before %s have expired, and this DELETE leaves their rollups, which aggregates "+
-		"still read. To remove those too, delete the same series from %[1]s.%[4]s",
-		t.Keyspace, t.Name, s.TimeOf(s.Cutoff()).Format(time.RFC3339), t.CompanionName())
+// DividedRollupError is the refusal of a statement for which DividesRollup holds.
+func DividedRollupError(t *schema.Table) error {
+	return wire.Errorf(wire.CodeInvalid, "a bound of the time divides a step of the rollups of %s, whose points have "+
+		"expired: put the bounds on multiples of %[2]s, as with time_bucket('%[2]s', …)",
+		t.FullName(), t.Options.Map("series")["rollup"]).WithState(sqlstate.FeatureNotSupported)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/antientropy/merkle"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
@@ -280,7 +281,9 @@ func (r *pointsRead) reread(o *oneSeries, since int64) bool {
 func (r *pointsRead) counted(b *eval.Batch) (n int) {
 	for i := range b.N {
 		if !slices.ContainsFunc(r.Fields, func(f operators.PointField) bool {
-			return slices.Contains(r.End.Fields, f.ID) && b.Cols[f.Index].Null[i]
+			v := b.Cols[f.Index]
+			return slices.Contains(r.End.Fields, f.ID) && v.Null[i] ||
+				slices.Contains(r.End.Marked, f.ID) && !v.Null[i] && plan.IsStaleMark(v.F[i])
 		}) {
 			n++
 		}

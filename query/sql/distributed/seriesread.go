@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/vnodes"
@@ -418,7 +419,9 @@ func (r *pointsRead) rowAt(o *oneSeries, p *piece, n int) row.Entry {
 // counts reports whether a row is live, and has the fields that SeriesRead.End asks for.
 func (r *pointsRead) counts(fragment row.View) bool {
 	x := fragment.Index()
-	return r.isLive(&x) && !slices.ContainsFunc(r.End.Fields, func(id row.ColumnID) bool { return len(r.valueIn(&x, id)) == 0 })
+	lacks := func(id row.ColumnID) bool { return len(r.valueIn(&x, id)) == 0 }
+	isMark := func(id row.ColumnID) bool { return !lacks(id) && plan.IsStaleMark(types.Float64(r.valueIn(&x, id))) }
+	return r.isLive(&x) && !slices.ContainsFunc(r.End.Fields, lacks) && !slices.ContainsFunc(r.End.Marked, isMark)
 }
 
 // slabs hold the copies of a page's chunks. Most are used for a millisecond, and would keep the garbage collector busy.

@@ -55,7 +55,6 @@ func unchecked(p *plan.Plan) *plan.Plan {
 
 // forClient returns result columns as the query's client reads them.
 func (q *query) forClient(columns []*eval.Vector) []*eval.Vector {
-	q.warnings.add(q.StaleMarkWarnings(columns))
 	if q.sqlValues {
 		return columns
 	}

@@ -172,6 +172,11 @@ func (q *query) checkRows(x *eval.Run, w *sql.Write, input eval.Rows, onlyKeys b
 			eval.Fail(w.RepeatedError())
 		}
 	}
+	if w.Mixed != nil && !lastWins && q.params.Filling != exec.FillsAndCounts {
+		for range operators.RowsOf(x, w.Mixed, nil) {
+			eval.Fail(w.MixedError())
+		}
+	}
 	rows := &rowPicker{Write: w}
 	for b := range input {
 		count += b.N

@@ -2,6 +2,7 @@ package eval
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -185,6 +186,19 @@ func IsNull(a *Expr) *Expr {
 	return call("is_null", boolean, func(out *Vector, args []*Vector) {
 		for i, null := range args[0].Null {
 			out.I[i] = Truth(null)
+		}
+	}, a)
+}
+
+// OpUnmarked is the Op of Unmarked.
+const OpUnmarked = "is_no_staleness_mark"
+
+// Unmarked is true unless a double is a mark. Only a NaN may be one.
+func Unmarked(a *Expr, isMark func(float64) bool) *Expr {
+	return call(OpUnmarked, boolean, func(out *Vector, args []*Vector) {
+		for i, null := range args[0].Null {
+			v := args[0].F[i]
+			out.I[i] = Truth(null || !math.IsNaN(v) || !isMark(v))
 		}
 	}, a)
 }

@@ -101,6 +101,9 @@ func (o *outline) passingSeries(x *eval.Run) []bool {
 
 // boundedField returns the field whose least and greatest value may decide a condition, or -1.
 func (p *Points) boundedField(e *eval.Expr) int {
+	if e.Op == eval.OpUnmarked { // a step with NaN has no rollup
+		return p.numberField(e.Args[0])
+	}
 	if e.Op != "<" && e.Op != "<=" && e.Op != ">" && e.Op != ">=" {
 		return -1
 	}

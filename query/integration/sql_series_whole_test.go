@@ -1,0 +1,160 @@
+package integration
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+// withExpiredHours returns a client whose table t has the series a, b and c. Each has two points in each of three hours
+// that are left only as rollups, and a has a kept point too. at returns the time of so many minutes after the first point.
+func withExpiredHours(t *testing.T, order string) (c *sqlClient, at func(minutes int) string) {
+	c = startSQL(t, 1, 1)[0]
+	c.must("%s AND CLUSTERING ORDER BY (at %s)", taggedPoints+keepsRollups, order)
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	at = func(minutes int) string {
+		return "'" + day.Add(time.Duration(minutes)*time.Minute).Format(time.RFC3339) + "'"
+	}
+	for _, host := range []string{"a", "b", "c"} {
+		for minutes := 10; minutes < 180; minutes += 30 {
+			c.must("INSERT INTO t (tags, at, v) VALUES ({'host': '%s'}, %s, 1)", host, at(minutes))
+		}
+	}
+	c.must("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, currentTimestamp(), 1)")
+	c.expireBefore(day)
+	return c, at
+}
+
+func TestDeleteRemovesTheRollupsOfItsPoints(t *testing.T) {
+	const left = "SELECT string_agg(h || n, ' ' ORDER BY h) FROM " +
+		"(SELECT tags['host'] AS h, count(*) AS n FROM t WHERE at >= '2000-01-01' GROUP BY 1)"
+	for _, test := range []struct{ name, order, series string }{
+		{"by key", "ASC", "tags = {'host': '%s'}"}, {"descending", "DESC", "tags = {'host': '%s'}"},
+		{"by tag", "ASC", "tags['host'] = '%s'"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c, at := withExpiredHours(t, test.order)
+			of := func(host string) string { return "DELETE FROM t WHERE " + fmt.Sprintf(test.series, host) }
+			c.must("SET language = 'sql'")
+			c.refuses("DELETE FROM t WHERE v > 0", nil, "cannot find their rollups: add the condition at >= '")
+			c.must("DELETE FROM t WHERE v > 1 AND at > now() - interval '1 hour'")
+			for _, bounds := range []string{"at < " + at(30), "at <= " + at(60), "at > " + at(60)} {
+				c.refuses(of("a")+" AND "+bounds, nil, "divides a step")
+			}
+			c.refuses(of("a")+" AND at = "+at(10), nil, "have expired")
+			c.gives(left, "a7 b6 c6")
+			c.warns(of("b")+" AND at >= "+at(60)+" AND at < "+at(120), "")
+			c.warns(of("c")+" AND at < "+at(120), "")
+			c.gives(left, "a7 b4 c2")
+			c.warns(of("a")+" AND at >= "+at(60), "")
+			c.gives(left, "a2 b4 c2")
+			c.warns(of("a"), "")
+			c.warns(of("b"), "")
+			c.gives(left, "c2")
+			c.gives("SELECT count(*) FROM t_1h", "1")
+		})
+	}
+}
+
+func TestDeleteOfRollupsIsPartOfItsTransaction(t *testing.T) {
+	c, _ := withExpiredHours(t, "ASC")
+	s := connect(t, c.Engine(), "")
+	const deletion, left = "BEGIN; DELETE FROM ks.t WHERE tags = {'host': 'b'}; ", "SELECT count(*) FROM t_1h"
+	s.script(deletion + "ROLLBACK")
+	c.gives(left, "9")
+	s.script(deletion + "COMMIT")
+	c.gives(left, "6")
+	s.script("BEGIN BATCH DELETE FROM ks.t WHERE tags = {'host': 'c'} APPLY BATCH")
+	c.gives(left, "3")
+	s.script("DELETE FROM ks.t")
+	c.gives(left, "0")
+}
+
+func TestABoundAboveASubqueryReachesExpiredTime(t *testing.T) {
+	c, at := withExpiredHours(t, "ASC")
+	c.must("SET language = 'sql'")
+	for _, from := range []string{
+		"(VALUES ('a')) h (name), LATERAL (SELECT at FROM t WHERE tags['host'] = h.name) p",
+		"(VALUES ('a')) h (name) LEFT JOIN t p ON p.tags['host'] = h.name",
+		"(SELECT at FROM t ORDER BY at DESC LIMIT 100) p",
+	} {
+		c.refuses("SELECT count(*) FROM "+from+" WHERE p.at >= "+at(0), nil, "cannot use their rollups")
+		kept := "SELECT count(*) FROM " + from + " WHERE p.at >= now() - interval '1 hour'"
+		c.warns(kept, "")
+		c.gives(kept, "1")
+	}
+}
+
+// withStaleMarks returns a client whose table of samples has a series that has ended, one that goes on, and one with a
+// true NaN. They are at the start of an hour eight days ago.
+func withStaleMarks(t *testing.T, settings ...string) (*sqlClient, time.Time) {
+	c := startSQL(t, 1, 1, settings...)[0]
+	c.must("CREATE TABLE samples (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time))%s", keepsRollups)
+	const mark = "blobAsDouble(0x7ff0000000000002)"
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -8)
+	for job, values := range map[string][]string{"ended": {"1", "3", mark}, "up": {"4", mark, "8"}, "nan": {"NaN"}} {
+		for i, value := range values {
+			c.must("INSERT INTO samples (tags, time, value) VALUES ({'job': '%s'}, %d, %s)", job, day.UnixMilli()+int64(i), value)
+		}
+	}
+	return c, day
+}
+
+func TestAggregatesLeaveOutStalenessMarks(t *testing.T) {
+	t.Run("rows", func(t *testing.T) {
+		c, _ := withStaleMarks(t)
+		checkStaleMarks(c)
+	})
+	t.Run("chunks", func(t *testing.T) {
+		c, _ := withStaleMarks(t, withHTTP)
+		c.settle("samples")
+		checkStaleMarks(c)
+	})
+}
+
+func checkStaleMarks(c *sqlClient) {
+	c.gives("SELECT count(*) FROM samples", "5")
+	c.gives("SELECT avg(value) FROM samples WHERE tags = {'job': 'ended'}", "2")
+	c.warns("SELECT count(value) FROM samples WHERE tags = {'job': 'ended'}", "")
+	c.must("SET language = 'sql'")
+	const numbers = "(SELECT * FROM samples WHERE tags['job'] <> 'nan')"
+	for _, test := range []struct{ want, query string }{
+		{"5", "SELECT count(*) FROM samples s"},
+		{"2", "SELECT count(*) FROM samples s WHERE value > 5"},
+		{"NaN", "SELECT sum(value)::text FROM samples WHERE tags['job'] = 'nan'"},
+		{"3", "SELECT last(value, time) FROM samples WHERE tags['job'] = 'ended'"},
+		{"9", "SELECT count(*) FROM samples a JOIN samples b USING (tags)"},
+		{"4", "SELECT avg(value) OVER () FROM " + numbers + " LIMIT 1"},
+		{"NaN", "SELECT value::text FROM samples WHERE tags['job'] = 'ended' ORDER BY time DESC LIMIT 1"},
+		{"8", "SELECT sum(value) FROM (SELECT DISTINCT ON (tags) value FROM " + numbers + " ORDER BY tags, time DESC)"},
+		{"6", "WITH u AS (SELECT time FROM samples UNION ALL SELECT now()::timestamp) SELECT count(*) FROM u"},
+		{"9", "WITH u AS (SELECT tags FROM samples) SELECT count(*) FROM u a JOIN u b USING (tags)"},
+		{"2", "SELECT count(*) FROM (VALUES ('up')) j (name), LATERAL (SELECT time FROM samples WHERE tags['job'] = j.name)"},
+	} {
+		c.gives(test.query, test.want)
+		c.warns(test.query, "")
+	}
+	c.explains("SELECT tags, last(value, time) FROM samples GROUP BY tags", "from the last 1 of each series")
+	c.explains("SELECT avg(value) FROM samples GROUP BY time_bucket('1h', time)", "from rollups and chunks")
+
+	c.runAll("CREATE TABLE copied (tags frozen<map<text, text>>, time timestamp, value double, PRIMARY KEY (tags, time))",
+		"INSERT INTO copied SELECT * FROM samples", "DELETE FROM samples WHERE tags['job'] = 'ended' AND value > 0")
+	c.gives("SELECT count(*) FROM copied", "7")
+	c.gives("SELECT EXISTS (SELECT FROM samples WHERE tags['job'] = 'ended')::text", "false")
+}
+
+func TestAMaskDoesNotTurnStalenessMarksIntoSamples(t *testing.T) {
+	c, _ := withStaleMarks(t, "authenticator=PasswordAuthenticator", "authorizer=CassandraAuthorizer")
+	c.runAll("CREATE ROLE ann", "GRANT SELECT ON samples TO ann", "ALTER TABLE samples ALTER value MASKED WITH DEFAULT")
+	c.as("ann").gives("SELECT count(*) FROM samples", "5")
+	c.as("ann").refuses("SELECT count(*) FROM samples s", nil, "UNMASK")
+	c.gives("SELECT count(*) FROM samples s", "5")
+}
+
+func TestRollupsLeaveOutStalenessMarks(t *testing.T) {
+	c, day := withStaleMarks(t)
+	c.runAll("SET language = 'sql'", "ALTER TABLE samples WITH series = {'keep': '2d'}")
+	c.awaitCutoff("samples", day)
+	c.gives("SELECT concat_ws(' ', count(*), sum(value), last(value, time)) FROM samples WHERE tags['job'] = 'ended' "+
+		"GROUP BY time_bucket('1h', time)", "2 4 3")
+}
