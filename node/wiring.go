@@ -56,7 +56,10 @@ func (n *instance) openSecurity() (err error) {
 			return n.cluster.ChangeSchema(ctx, ch)
 		},
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return n.security.CheckNodeNames(n.directory.Peers())
 }
 
 func (n *instance) openStore() error {

@@ -41,7 +41,7 @@ func TestBadStartsSayWhatToDo(t *testing.T) {
 		{"locked data", nil, []string{"start", "--listen", spare, "--data", filepath.Join(running.Dir, "data")}, 1, []string{"in use by another process"}},
 		{"other cluster", nil, []string{"start", "--listen", spare, "--data", data(), "--join", running.Address, "--cluster-name", "other"}, 1,
 			[]string{"cluster_name"}},
-		{"not an address of ours", nil, []string{"start", "--listen", "10.99.99.99", "--data", data()}, 1, []string{"an address of this machine"}},
+		{"not an address of ours", nil, []string{"start", "--allow-insecure", "--listen", "10.99.99.99", "--data", data()}, 1, []string{"an address of this machine"}},
 		{"no such command", nil, []string{"begin"}, 64, []string{"begin", "--help"}},
 		{"no such node", nil, []string{"status", spare}, 1, []string{"no node answers at " + spare}},
 	} {
