@@ -140,7 +140,7 @@ func TestLineProtocolFillsTablesMadeBeforehand(t *testing.T) {
 		CREATE TABLE d.checked (host text, at timestamp, v double CHECK v > 0, PRIMARY KEY (host, at)) WITH series = {};
 		CREATE TABLE d.plain (host text, at timestamp, v double, PRIMARY KEY (host, at))`)
 	s := sender{t: t, url: c.URL()}
-	s.expect(204, "/write?db=d&precision=us", "a,host=h f=0.5,i=-2i 1999\na,host=h i=3i 2000\nb,z=1,host=h v=1 7")
+	s.expect(204, "/write?db=d&precision=us", "a,host=h f=0.5,i=-2i 1000\na,host=h i=3i 2000\nb,z=1,host=h v=1 7")
 	s.rows(`SELECT at, f, i FROM d.a WHERE host = 'h'`, `[["1970-01-01 00:00:00.002Z",null,3],["1970-01-01 00:00:00.001Z",0.5,-2]]`)
 	s.rows(`SELECT v FROM d.b WHERE host = 'h' AND rest = {'z': '1'} AND at = 7`, `[[1]]`)
 	s.expect(400, "/write?db=d", "a i=1i\na,host=h,x=y i=1i\na,host=h i=2147483648i\nchecked,host=h v=-1\nplain,host=h v=1",
@@ -362,7 +362,7 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 	s.rows("CREATE KEYSPACE old_db WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
 	s.rows("CREATE TABLE old_db.a_b (tags frozen<map<text, text>>, time timestamp, PRIMARY KEY (tags, time)) WITH series = {}", "[]")
 	for range 2 {
-		for _, db := range []string{"m&rp=week", "m_week", "m-week", url.QueryEscape("温度"), url.QueryEscape("湿度"), "old-db", "old.db"} {
+		for _, db := range []string{"m&rp=week", "m_week", "m-week", url.QueryEscape("温度"), url.QueryEscape("湿度"), "old-db"} {
 			s.expect(204, "/write?db="+db, "\uFEFFa.b v=1 1700000000000000000")
 		}
 		s.expect(204, "/write?db=d", "温度 v=1 1700000000000000000\n湿度 v=\"wet\" 1700000000000000000")
@@ -375,26 +375,29 @@ func TestSourcesWithTheSameNameStayApart(t *testing.T) {
 		`[["Line protocol: database \"d\", policy \"\", measurement \"湿度\""]]`)
 }
 
-func TestSourcesThatShareAKeyspaceGetAWarning(t *testing.T) {
+func TestTwoSourcesDoNotMixInAKeyspace(t *testing.T) {
 	s := sender{t: t, url: nodetest.Start(t).URL()}
-	warning := func(db string) string {
-		r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url+"/write?db="+db, strings.NewReader("m v=1"))
-		answer, err := http.DefaultClient.Do(r)
-		if err != nil || answer.Body.Close() != nil || answer.StatusCode != http.StatusNoContent {
-			t.Fatal(answer, err)
-		}
-		return answer.Header.Get("Nodedb-Warning")
+	s.expect(204, "/write?keyspace=old_db", "m v=1 1")
+	s.expect(204, "/write?db=old-db", "m v=1 2")
+	status, text := s.post("/write?db=old.db", "m v=1 3")
+	_, own, _ := strings.Cut(text, "create the keyspace ")
+	if own, _, _ = strings.Cut(own, " "); status != http.StatusServiceUnavailable {
+		t.Fatal(status, text)
 	}
-	s.expect(204, "/write?keyspace=old_db", "m v=1")
-	if text := warning("old-db") + warning("old-db"); text != "" {
-		t.Errorf("the only source: %s", text)
-	}
-	_, own, _ := strings.Cut(warning("old.db"), "create the keyspace ")
-	s.rows("CREATE KEYSPACE "+own+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "[]")
-	if text := warning("old.db") + warning("old-db"); text != "" {
-		t.Errorf("after the separation: %s", text)
-	}
+	s.rows("CREATE KEYSPACE "+own, "[]")
+	s.expect(204, "/write?db=old.db", "m v=1 3")
+	s.expect(204, "/write?db=old-db", "m v=1 4")
+	s.rows("SELECT count(*) FROM old_db.m", "[[3]]")
 	s.rows("SELECT count(*) FROM "+own+".m", "[[1]]")
+}
+
+func TestATableOfMillisecondsRejectsFinerPoints(t *testing.T) {
+	s := sender{t: t, url: nodetest.Start(t).URL()}
+	s.rows("CREATE KEYSPACE d", "[]")
+	s.rows("CREATE TABLE d.m (host text, time timestamp, v double, PRIMARY KEY (host, time)) WITH series = {}", "[]")
+	s.expect(400, "/write?db=d", "m,host=a v=1 1706695200000000000\nm,host=a v=2 1706695200000100000", "line 2", `precision = "1ms"`)
+	s.expect(204, "/write?db=d", "m,host=a v=3")
+	s.rows("SELECT v FROM d.m WHERE host = 'a'", "[[1],[3]]")
 }
 
 // The comments are those that a restore under another name, and a rename, leave.

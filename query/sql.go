@@ -99,6 +99,9 @@ func (e *Engine) personalize(ctx context.Context, s *Session, p *plan.Plan) (*pl
 	if err == nil && own.Catalog != p.Catalog && !plan.BindsAlike(p.Markers, own.Markers) {
 		return nil, wire.ErrRetyped
 	}
+	if err == nil {
+		sql.InheritWarnings(own, p)
+	}
 	return own, err
 }
 
@@ -115,6 +118,9 @@ func (e *Engine) Run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 
 // Abandon frees what this node keeps for the later pages of a result. Only SQL keeps anything.
 func (e *Engine) Abandon(pageState []byte) {
+	if e.states.isSealed(pageState) {
+		pageState, _ = e.states.open(pageState)
+	}
 	if e.sql != nil && len(pageState) > 0 {
 		e.sql.Abandon(pageState)
 	}
@@ -125,6 +131,9 @@ func (e *Engine) Abandon(pageState []byte) {
 // harm if the change then fails.
 func (e *Engine) keepViews(ctx context.Context, change *schema.Change, p *Params) (warnings []string, err error) {
 	s := e.exec.Schema()
+	if err := sql.CheckFieldRename(change, s); err != nil {
+		return nil, err
+	}
 	pins, err := sql.PinViewsBefore(change, s)
 	if err != nil {
 		return nil, err
@@ -135,5 +144,5 @@ func (e *Engine) keepViews(ctx context.Context, change *schema.Change, p *Params
 			return nil, err
 		}
 	}
-	return append(pins.Warnings, sql.FieldRenameWarnings(change, s)...), nil
+	return pins.Warnings, nil
 }

@@ -38,7 +38,9 @@ func outcome(res *wire.Result, err error) string {
 	if len(res.Columns) == 0 {
 		return "done"
 	}
-	warnings := slices.DeleteFunc(res.Warnings, func(w string) bool { return w == "Aggregation query used without partition key" })
+	warnings := slices.DeleteFunc(res.Warnings, func(w string) bool {
+		return w == "Aggregation query used without partition key" || strings.HasPrefix(w, "This query scans the whole table")
+	})
 	return fmt.Sprintf("%s %s %v", res.Payload[wire.PayloadEngine], res.Columns[0].Type, warnings)
 }
 
@@ -55,7 +57,7 @@ func TestLanguageOfASession(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(languageData)
 	expect(t, dial(t, db.Hosts()[0], true), [][2]string{
-		{"SELECT avg(k) FROM ks.t", "cql int [Integer average"},
+		{"SELECT avg(k) FROM ks.t", "cql int []"},
 		{"SELECT avg(k) FROM ks.t x", "sql double []"},
 		{"SET language = 'french'", "unknown language"},
 		{"SET language", "expected SET language ="},
@@ -94,7 +96,7 @@ func TestLanguagesShareNoStatementOrPage(t *testing.T) {
 	auto, sql := dial(t, db.Hosts()[0], true), dial(t, db.Hosts()[0], true)
 	expect(t, sql, [][2]string{{"SET language = sql", "done"}})
 	prepared := map[string]*wire.Prepared{}
-	for want, c := range map[string]*wire.Client{"cql int [Integer average": auto, "sql double []": sql} {
+	for want, c := range map[string]*wire.Client{"cql int []": auto, "sql double []": sql} {
 		var err error
 		if prepared[want], err = c.Prepare(t.Context(), "SELECT avg(k) FROM ks.t"); err != nil {
 			t.Fatal(err)
@@ -149,10 +151,10 @@ func TestLanguageOverHTTP(t *testing.T) {
 	db.Exec(languageData)
 	const json, stream, rest = "application/json", "application/x-ndjson", `"page_state":null,"warnings":[],"engine":`
 	for _, c := range [][3]string{
-		{json, `{"cql": "SELECT avg(k) AS a FROM ks.t WHERE k = 1"}`, `[{"a":1}],` + rest + `"cql"`},
+		{json, `{"cql": "SELECT sum(k) AS a FROM ks.t WHERE k = 1"}`, `[{"a":1}],` + rest + `"cql"`},
 		{json, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `[{"a":1.5}],` + rest + `"sql"`},
 		{json, `{"cql": "SELECT k FROM ks.t WHERE v = ?", "params": [1], "language": "sql"}`, `[{"k":2}],` + rest + `"sql"`},
-		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "auto"}`, `cql {"a":1}`},
+		{stream, `{"cql": "SELECT min(k) AS a FROM ks.t", "language": "auto"}`, `cql {"a":1}`},
 		{stream, `{"cql": "SELECT count(*) FROM ks.t"}`, "Aggregation query used without partition key"},
 		{stream, `{"cql": "SELECT avg(k) AS a FROM ks.t", "language": "sql"}`, `sql {"a":1.5}`},
 		{json, `{"cql": "SELECT k FROM ks.t", "language": "cql"}`, "use auto or sql"},
@@ -175,27 +177,27 @@ func TestLanguageNeedsSQLEnabled(t *testing.T) {
 	}
 }
 
-func TestWrappedSumsWarn(t *testing.T) {
+func TestSumsThatOverflowFail(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	db := nodetest.Start(t, nodetest.Nodes(2))
 	db.Exec(languageData)
 	for _, host := range db.Hosts() { // the row with the large list is on another node for one of them
 		c := dial(t, host, true)
 		expect(t, c, [][2]string{
-			{"SELECT sum(v) FROM ks.t", "sum() exceeded the range of int"},
-			{"SELECT JSON sum(big) FROM ks.t", "sum() exceeded the range of bigint"},
+			{"SELECT sum(v) FROM ks.t", "sum() is out of range for type int"},
+			{"SELECT JSON sum(big) FROM ks.t", "sum() is out of range for type bigint"},
 			{"SELECT sum(v), sum(big), avg(big) FROM ks.t WHERE k = 1", "cql int []"},
 			{"SELECT sum(-v) FROM ks.t", "cql int []"}, // exactly the smallest int
 			{"SELECT avg(v), sum(cast(big AS varint)) FROM ks.t", "cql int []"},
 			{"SELECT sum(v) FROM ks.t x", "sql bigint []"},
-			{"SELECT collection_sum(l) FROM ks.t", "collection_sum() exceeded"},
-			{"SELECT max(collection_sum(l)) FROM ks.t x", "collection_sum() exceeded"},
+			{"SELECT collection_sum(l) FROM ks.t", "collection_sum() is out of range"},
+			{"SELECT max(collection_sum(l)) FROM ks.t x", "collection_sum() is out of range"},
 		})
 		st, err := c.Prepare(t.Context(), "SELECT collection_sum(l) FROM ks.t WHERE k = ?")
 		if err != nil {
 			t.Fatal(err)
 		}
-		for k, want := range []string{1: "collection_sum() exceeded", 2: "cql int []"} {
+		for k, want := range []string{1: "collection_sum() is out of range", 2: "cql int []"} {
 			got := outcome(c.Execute(t.Context(), st, &wire.Params{Consistency: 1, Values: [][]byte{{0, 0, 0, byte(k)}}}))
 			if !strings.Contains(got, want) {
 				t.Errorf("row %d: got %s, want %s", k, got, want)
@@ -204,19 +206,19 @@ func TestWrappedSumsWarn(t *testing.T) {
 	}
 }
 
-func TestWrappedSumsWarnInStreams(t *testing.T) {
+func TestSumsThatOverflowFailInStreams(t *testing.T) {
 	db := nodetest.Start(t)
 	db.Exec(languageData)
 	db.Exec(`CREATE TABLE ks.g (p int, g int, c int, v int, PRIMARY KEY (p, g, c));
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 1, 1, 1);
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 1, 1);
 		INSERT INTO ks.g (p, g, c, v) VALUES (0, 2, 2, 2147483647);`)
-	for body, warns := range map[string]bool{
+	for body, fails := range map[string]bool{
 		`{"cql": "SELECT sum(v) FROM ks.g"}`:                               true,
 		`{"cql": "SELECT sum(v) FROM ks.g GROUP BY p, g", "page_size": 1}`: true, // on the second page
 		`{"cql": "SELECT sum(c) FROM ks.g"}`:                               false,
 	} {
-		if got := post(t, db, "application/x-ndjson", body); strings.Contains(got, "Integer overflow") != warns {
+		if got := post(t, db, "application/x-ndjson", body); strings.Contains(got, "Integer overflow") != fails {
 			t.Errorf("%s: %s", body, got)
 		}
 	}

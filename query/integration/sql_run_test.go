@@ -59,7 +59,9 @@ func TestPagesOfAnyNodeWhileOneGoes(t *testing.T) {
 	if got := sorted(lines(append(cells(first), rest...))); err != nil || !slices.Equal(got, sorted(b.must("SELECT k, c, v FROM t"))) {
 		t.Errorf("%d rows, %v", len(got), err)
 	}
-	b.refuses(text, first.PageState, "paging state has expired")
+	if again, err := b.rest(text, first.PageState); err != nil || lines(again) != lines(rest) {
+		t.Errorf("%d rows the second time, %v", len(again), err)
+	}
 	b.params.Level = consistency.All
 	b.refuses(text, nil, "ALL")
 }
@@ -186,9 +188,12 @@ func TestEnds(t *testing.T) {
 	if got := c.must("SELECT count(*) FROM system_views.sql_queries WHERE waits_for_client = true AND rows_read > 0 ALLOW FILTERING"); got != "128" {
 		t.Errorf("%s results are shown", got)
 	}
-	c.refuses("SELECT v FROM t x", states[0], "paging state has expired")
+	c.params.PageSize = 5000
+	if rest, err := c.rest("SELECT v FROM t x", states[129]); err != nil || len(rest) != 4199 {
+		t.Errorf("%d more rows, %v", len(rest), err)
+	}
 	c.must("ALTER TABLE t DROP s")
-	c.refuses("SELECT v FROM t x", states[129], "was altered")
+	c.refuses("SELECT v FROM t x", states[127], "was altered")
 	c.Engine().SQL().Timeout = 20 * time.Millisecond
 	c.refuses(endless, nil, "sql_request_timeout")
 }
@@ -198,7 +203,7 @@ func TestMarkersAndKeys(t *testing.T) {
 	c.fill(100, 10)
 	c.refuses("SELECT * FROM t x", nil, "allow_filtering")
 	p, err := c.Engine().Prepare(t.Context(), &c.session, "SELECT c FROM t x WHERE k = ? AND c > :low AND s LIKE ? ORDER BY c LIMIT ?", "")
-	if err != nil || fmt.Sprint(p.Markers) != "[{  p1 int 0} {  low int 0} {  p3 text 0} {  p4 bigint 0}]" {
+	if err != nil || fmt.Sprint(p.Markers) != "[{  p1 int 0 } {  low int 0 } {  p3 text 0 } {  p4 bigint 0 }]" {
 		t.Fatal(p, err)
 	}
 	params := c.params

@@ -112,3 +112,16 @@ func (s nameSet) addTable(t *schema.Table) {
 		s.add(key.Name)
 	}
 }
+
+// withKeyspaceNames returns the text with CQL's names of tables in place of those such as shop.public.orders.
+func (st *Statement) withKeyspaceNames() string {
+	if len(st.Text) > limits.Statement {
+		return st.Text
+	}
+	return syntax.RewriteReferences(st.Text, func(r syntax.Reference) []string {
+		if !st.namesDatabase(r) || st.CheckSchema(r.Path[0], r.Path[1]) != nil {
+			return nil
+		}
+		return []string{dbname.Keyspace(r.Path[0], r.Path[1]), r.Path[2]}
+	})
+}

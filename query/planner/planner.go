@@ -27,13 +27,19 @@ type Statement struct {
 	Client         dialect.Client
 	Hints          []*types.Type // the types that the client has declared for bind parameters
 	SQLDisabled    bool
+
+	ambiguous error // see decide
 }
 
 // Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.
 // It may change Text and Client.Language, to those for which a driver would get the same plan.
 func (st *Statement) Plan() (*plan.Plan, error) {
 	if st.Client.Interface == dialect.Driver || st.Client.Interface == dialect.Direct {
-		return st.planForDriver()
+		if bad := st.checkComments(); bad != nil {
+			return nil, wire.From(wire.CodeSyntax, bad)
+		}
+		p, err := st.planForDriver()
+		return p, st.pastDatabaseName(err)
 	}
 	st.truncateNames()
 	p, err := st.planForSession()
@@ -46,13 +52,21 @@ func (st *Statement) Plan() (*plan.Plan, error) {
 	return p, err
 }
 
+// checkComments applies dialect.SQLComments outside a SQL session, which checks its statements itself.
+func (st *Statement) checkComments() *syntax.Error {
+	if !st.has(dialect.SQLComments) {
+		return nil
+	}
+	return syntax.CheckComments(st.Text)
+}
+
 func (st *Statement) planForSession() (*plan.Plan, error) {
 	if !st.has(dialect.SQLFirst) && (st.beginsWith("select") || syntax.IsWrite(st.Text)) {
 		named, mark := *st, st.Memory.Used()
 		named.Text = syntax.NameMarkers(st.Text)
 		p, err := named.planForDriver()
 		if err != nil {
-			return nil, err
+			return nil, named.pastDatabaseName(err)
 		}
 		if _, isSQL := p.Body.(*sql.Statement); !isSQL { // SQL is planned again below, with the hints
 			return p, nil
@@ -79,6 +93,11 @@ func (st *Statement) planForDriver() (*plan.Plan, error) {
 	if err != nil {
 		if words := syntax.Words(st.Text, maxSetWords); len(words) > 1 && words[0] == "set" && words[1] == "language" {
 			return st.planSetLanguage(words[2:])
+		}
+	}
+	if err == nil {
+		if of := st.roundedAverage(p); of != nil {
+			return st.planAverage(of)
 		}
 	}
 	switch fallsBack := st.has(dialect.SQLFallback) && !st.has(dialect.SQLFirst); {
@@ -131,12 +150,12 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 		return nil, wire.Errorf(wire.CodeSyntax, "%v", err)
 	}
 	names := st.names()
-	names.Written = true
+	names.Written, names.Decide = true, st.decide
 	p, err := plan.Prepare(parsed, names, st.Keyspace)
 	if err != nil {
 		return nil, err
 	}
-	p.Text, p.Rules = text, st.Client.Rules(st.Settings)
+	p.Text, p.Rules = text, st.Client.Rules(st.Settings).Over(st.Catalog, p.Tables...)
 	p.Hash = p.HashIn(st.Keyspace)
 	return p, nil
 }

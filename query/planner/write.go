@@ -29,7 +29,6 @@ func (st *Statement) planWrite() (*plan.Plan, error) {
 	var refusal error
 	if bad != nil || !preferSQL || mayBeCQL(parsed.Write) {
 		p, refusal = st.asCQL(syntax.NameMarkers(st.Text))
-		preferSQL = preferSQL || refusal == nil && p.QuotesMicros // in release 0.6.0, only SQL could read that
 		if refusal == nil && (bad != nil || !preferSQL || sql.MeansTheSame(parsed.Write, p) && fault.CQLWrites.Take()) ||
 			m.Err() != nil {
 			return p, refusal
@@ -38,6 +37,14 @@ func (st *Statement) planWrite() (*plan.Plan, error) {
 	if bad != nil {
 		m.ReleaseTo(mark)
 		return nil, st.syntaxError(bad, refusal)
+	}
+	if p == nil && refusal != nil && preferSQL {
+		err = st.checkConstantsAsCQL()
+	} else if p != nil {
+		err = st.ambiguous
+	}
+	if err != nil {
+		return nil, err
 	}
 	asSQL, err := st.bind(parsed)
 	if err == nil || p == nil || misreadsDate(p, err) || dialect.StrictWrites.On(p.Tables[0]) && refusesValue(err) {

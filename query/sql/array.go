@@ -225,13 +225,14 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 			eval.TypeName(array.Type))
 	case k.loose[value] || k.loose[array] || strings.Trim(e.Operator, "<=>") == "":
 		t := k.commonElement([]*eval.Expr{value}, []*eval.Expr{array})
-		if t.Kind == types.Float && k.has(dialect.PostgresTypes) && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
+		if t.Kind == types.Float && k.has(dialect.PostgresCasts) && !k.loose[value] && !k.loose[array] && !value.Type.Equal(elementType(array)) {
 			t = double // as in comparable
 		}
 		value, array = k.convert(value, t), k.convert(array, types.NewArray(t))
 	}
 	array = k.asArray(array)
 	switch {
+	case k.decidesEquality(value):
 	case array.Fixed() && e.Operator == "=" && !all:
 		return eval.Form(eval.OpInArray, boolean, value, array)
 	case array.Fixed() && e.Operator == "<>" && all:
@@ -243,6 +244,9 @@ func (k *block) quantified(e *syntax.Expr) *eval.Expr {
 		{Expr: eval.Column(1, "element", array.Type.Elems[0]), name: "element"},
 	})
 	k.scope.fields[0].Collation = collationOf(value, array)
+	if array.Fixed() {
+		k.scope.fields[0].Matching, k.scope.fields[1].Matching = value.Matching, constantElement
+	}
 	name := func(name string) *syntax.Expr {
 		return &syntax.Expr{Kind: syntax.Name, At: e.At, End: e.End, Path: []string{name}}
 	}

@@ -62,6 +62,9 @@ type Statement struct {
 
 	Personal bool // it depends on more of its session than settings.Session.Shared
 
+	// WarnsOfScans is set by the planner if the client has asked neither for SQL nor for ALLOW FILTERING.
+	WarnsOfScans bool
+
 	// What its runs on a node share: the plans of its reads, and whether the last has needed a snapshot.
 	Reads sync.Map
 	Pins  atomic.Bool
@@ -128,6 +131,12 @@ type binder struct {
 	past    *Past    // the time at which tables are read here; nil: the present
 	within  []string // the views that are
 
+	rules  dialect.Rules // of the text that is being bound
+	tested dialect.Rules // those that the binding has depended on
+
+	matched     []tableColumn // see eval.Declared.Matching
+	changesRows bool          // the statement can update or delete rows by a condition
+
 	viewNames *viewBinding            // nil unless PinViews examines a view
 	tables    *tableUses              // nil unless a view's text is to be rewritten
 	labels    *labelFinder            // nil unless a label of an enum is to be renamed
@@ -135,22 +144,36 @@ type binder struct {
 	inSchema  bool                    // the text is an expression of a table's schema
 	cqlInput  bool                    // the text is a view for which schema.HasCQLInput holds
 	timed     bool                    // it has asked for the time
+	exactFor  []exactParameter
 }
 
 func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 	b := &binder{Statement: &Statement{}, schema: s, source: text, loose: map[*eval.Expr]bool{}, readers: map[*operators.Shared]int{}}
 	b.plan = &plan.Plan{Body: b.Statement, Kind: "SELECT", Catalog: s.Catalog, Session: keyspace, Qualified: true, Text: text}
-	b.plan.Settings, b.plan.Rules = s.Settings, dialect.OfSession(s.Settings)
+	b.plan.Settings = s.Settings
+	b.follow(dialect.OfSession(s.Settings))
 	return b
 }
 
 // Prepare plans a parsed text. hints are the types of markers that the client knows. Errors are *wire.Error.
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
-	b := newBinder(text, s, keyspace)
-	b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
-	b.Locks, b.Compound = parsed.Locks, parsed.WritesInWith()
-	b.plan.Hash = b.plan.HashIn(keyspace)
-	err := b.statement(parsed)
+	bind := func(rules dialect.Rules) (*binder, error) {
+		b := newBinder(text, s, keyspace)
+		b.follow(rules)
+		b.Explain, b.Analyze, b.Hints = parsed.Explain, parsed.Analyze, hints
+		b.Locks, b.Compound = parsed.Locks, parsed.WritesInWith()
+		b.plan.Hash = b.plan.HashIn(keyspace)
+		return b, b.statement(parsed)
+	}
+	// Only binding finds the tables. If their rules differ from the session's in a way that mattered, it is repeated.
+	mark := s.Memory.Used()
+	b, err := bind(dialect.OfSession(s.Settings))
+	if rules := b.rulesOfTables(); parsed.View != nil || (rules^b.plan.Rules)&b.tested == 0 {
+		b.plan.Rules = rules
+	} else {
+		s.Memory.ReleaseTo(mark)
+		b, err = bind(rules)
+	}
 	if failed := s.Memory.Err(); failed != nil {
 		return nil, plan.MemoryError(failed)
 	}
@@ -168,6 +191,7 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		b.changeView(st)
 		return nil
 	}
+	b.changesRows = changesRows(st)
 	b.charge(exprBytes * len(st.Markers))
 	for i := range st.Markers {
 		m := &eval.Expr{Op: eval.OpParam, Type: text, Index: i}
@@ -221,6 +245,9 @@ func (b *binder) statement(st *syntax.Statement) (err error) {
 		}
 		b.plan.Markers = append(b.plan.Markers, b.spec(cmp.Or(st.Markers[i], "p"+strconv.Itoa(i+1)), m.Type))
 		b.plan.Places = append(b.plan.Places, plan.MarkerPlace{About: "marker " + strconv.Itoa(i+1)})
+	}
+	for _, m := range b.exactFor {
+		b.plan.Markers[m.index].ExactFor = m.column
 	}
 	return nil
 }

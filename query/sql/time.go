@@ -179,10 +179,13 @@ func (b *binder) timeLiteral(e *eval.Expr, t *types.Type) *eval.Expr {
 // timeCast binds a cast to a type of time that has a precision or fields. It returns nil for other casts.
 func (b *binder) timeCast(e *syntax.Expr, args []*eval.Expr) *eval.Expr {
 	t := sqlTypes[e.Text]
-	if e.Text == "time" || e.Text == "timetz" {
+	if stored := len(b.within) > 0 || b.inSchema; strings.HasPrefix(e.Text, "timetz") && !stored {
+		eval.FailAs(sqlstate.FeatureNotSupported, "type timetz is not supported: use timestamptz, or time without an offset")
+	}
+	if e.Text == "time" || e.Text == "timetz" { // a text of an earlier release drops the offset
 		t = types.TimeType
 	}
-	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresTypes) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
+	if x := args[0]; e.Text == "timestamp" && !b.has(dialect.PostgresCasts) && (b.isLiteral(x) || !b.loose[x] && x.Type.IsText()) {
 		args[0] = b.convert(x, sqlTypes["timestamptz"]) // CQL's timestamp is an instant, so an offset in the text counts
 	}
 	if t == nil || !eval.IsTime(t) || len(args) == 1 && len(e.Path) == 0 {
@@ -297,16 +300,15 @@ func (b *binder) compareTimes(op string, args []*eval.Expr) *eval.Expr {
 	if fine == nil {
 		return nil
 	}
-	column, exact := args[0], true
+	column, exact, rounds := args[0], true, b.roundsBounds(args[0])
 	floors, ceilings := []*eval.Expr{column}, []*eval.Expr{column}
 	for i := 1; i < len(args); i++ {
 		args[i] = b.convert(args[i], fine)
-		if (op == "=" || op == "IN") && column.Type.Kind == types.Timestamp {
-			b.Cautions.noteEquality(args[i])
-		}
 		floor, ceiling := eval.Bracket(args[i], column.Type)
-		if e := args[i]; e.Op == eval.OpValue && column.Type.Kind == types.Timestamp && e.Value.I[0]%1000 == 0 {
+		if e := args[i]; e.Op == eval.OpValue && column.Type.Kind == types.Timestamp && (rounds || e.Value.I[0]%1000 == 0) {
 			floor = eval.Constant(column.Type, e.Value.Stored().Value(0))
+			ceiling = floor
+		} else if rounds {
 			ceiling = floor
 		}
 		floors, ceilings, exact = append(floors, floor), append(ceilings, ceiling), exact && floor == ceiling
@@ -352,8 +354,8 @@ func (b *binder) inTimes(e *syntax.Expr, value, array *eval.Expr) *eval.Expr {
 	if e.Text != "ANY" || e.Operator != "=" || fine == nil || !array.Fixed() || !array.Type.Equal(types.NewArray(fine)) {
 		return nil
 	}
-	if value.Type.Kind == types.Timestamp {
-		b.Cautions.noteEquality(array)
+	if b.roundsBounds(value) {
+		return eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type)))
 	}
 	return b.function("AND", eval.Form(eval.OpInArray, boolean, value, b.convert(array, types.NewArray(value.Type))),
 		eval.Form(eval.OpInArray, boolean, b.convert(value, fine), array))

@@ -87,8 +87,8 @@ func TestTerminalAsksBeforeAChangeWithoutAKey(t *testing.T) {
 		{"UPDATE ks.t SET v = v + 4 WHERE k = 1;", nil, "1,5 2,2"},
 		{`\i all.sql`, nil, "1,1 2,2"},
 		{"BEGIN;|DELETE FROM ks.t;|ROLLBACK;", []bool{true}, "1,1 2,2"},
-		{"BEGIN;|UPDATE ks.t SET v = 0;|DELETE FROM ks.t;|DELETE FROM ks.t;|COMMIT;", []bool{true, false}, "1,1 2,2"},
-		{"BEGIN;|UPDATE ks.t SET v = 0;|SAVEPOINT a;|DELETE FROM ks.t;|ROLLBACK TO a;|COMMIT;", []bool{true, false}, "1,0 2,0"},
+		{"BEGIN;|DELETE FROM ks.t;|DELETE FROM ks.t;|DELETE FROM ks.t;|COMMIT;", []bool{true, false}, "1,1 2,2"},
+		{"BEGIN;|DELETE FROM ks.t;|SAVEPOINT a;|DELETE FROM ks.t;|ROLLBACK TO a;|COMMIT;", []bool{true, false}, ""},
 		{"INSERT INTO ks.t (k, v) SELECT k, 7 FROM ks.t;", []bool{false}, "1,1 2,2"},
 		{"USE ks;|WITH a AS (SELECT k FROM t) INSERT INTO ks.t (k, v) SELECT k, 7 FROM a;", []bool{true}, "1,7 2,7"},
 		{"INSERT INTO ks.t SELECT * FROM ks.t ON CONFLICT (k) DO UPDATE SET v = 7;", []bool{false}, "1,1 2,2"},
@@ -123,12 +123,12 @@ func TestDefaultsOfATerminal(t *testing.T) {
 		INSERT INTO sales.o VALUES (1, '2024-01-02 03:04:05.123456Z', '2024-01-02', '{2024-01-03}')`})
 	inFolder(t, map[string]string{"p.csv": "7\n"})
 	for _, c := range []struct{ lines, typed, script string }{
-		{"CONSISTENCY", "level is LOCAL_QUORUM", "level is ONE"},
-		{"INSERT INTO wide.p (k) VALUES (1);|SELECT k FROM wide.p WHERE k = 1;", "k\r\n1\r\nWarning", "k\r\n1\r\n"},
-		{"INSERT INTO wide.p VALUES (2), (3);|SELECT count(*) FROM wide.p p;", "\r\n3\r\n", "\r\n3\r\n"},
-		{"COPY wide.p FROM 'p.csv';|SELECT k FROM wide.p WHERE k = 7;", "k\r\n7\r\n", "k\r\n7\r\n"},
-		{`\language sql|SELECT k FROM wide.p WHERE k = 1;|CONSISTENCY`, "level is LOCAL_QUORUM", "level is ONE"},
-		{"CONSISTENCY LOCAL_QUORUM|SELECT k FROM wide.p;", "Cannot achieve", "Cannot achieve"},
+		{"CONSISTENCY", "level is LOCAL_QUORUM", "level is LOCAL_QUORUM"},
+		{"INSERT INTO wide.p (k) VALUES (1);", "Cannot achieve", "Cannot achieve"},
+		{"SELECT k FROM wide.p WHERE k = 1;", "Cannot achieve", "Cannot achieve"},
+		{"COPY wide.p TO STDOUT;", "Cannot achieve", "Cannot achieve"},
+		{`\language sql|SELECT k FROM wide.p WHERE k = 1;`, "Cannot achieve", "Cannot achieve"},
+		{"CONSISTENCY ONE|COPY wide.p FROM 'p.csv';|SELECT k FROM wide.p;", "k\r\n7\r\n", "k\r\n7\r\n"},
 		{"SELECT at, wall, l FROM shop__sales.o;",
 			"2024-01-02 03:04:05.123456+0000,2024-01-02 00:00:00.000000,['2024-01-03 00:00:00.000000+0000']", "1704164645123456"},
 		{"SELECT * FROM shop.sales.o;", "03:04:05.123456+0000", "03:04:05.123"},
@@ -174,10 +174,9 @@ func TestNoAdviceOfALevelThatCannotHelp(t *testing.T) {
 		"UPDATE wide.t SET n = 1 WHERE k = 1 IF EXISTS;": false,
 		"UPDATE wide.c SET n = n + 1 WHERE k = 1;":       true,
 	} {
-		onNode(t, db, Options{Execute: "INSERT INTO wide.t (k, n) VALUES (1, 1)"})
-		_, _, stderr := typeInto(t, db, nil, statement)
-		if strings.Contains(stderr, "Using ONE") != helps || strings.Contains(stderr, "at any consistency level") == helps ||
-			strings.Contains(stderr, "lower") {
+		onNode(t, db, Options{Execute: "CONSISTENCY ONE; INSERT INTO wide.t (k, n) VALUES (1, 1)"})
+		_, _, stderr := typeInto(t, db, nil, "CONSISTENCY ONE", statement)
+		if strings.Contains(stderr, "lower") || strings.Contains(stderr, "at any consistency level") == helps {
 			t.Errorf("%s: %s", statement, stderr)
 		}
 	}

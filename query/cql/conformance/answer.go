@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -241,8 +241,11 @@ func (a *answer) error(e *wire.Error) {
 	case wire.CodeFunctionFailure:
 		extra = fmt.Sprintf(" (%s.%s %v)", e.Keyspace, e.Function, e.ArgTypes)
 	}
-	a.line("error 0x%04X%s %s", int32(e.Code), extra, e.Message)
+	a.line("error 0x%04X%s %s", int32(e.Code), extra, failedNode.ReplaceAllString(e.Message, "(NODE;"))
 }
+
+// failedNode is the address of a replica in an error, which differs from run to run.
+var failedNode = regexp.MustCompile(`\([0-9.]+;`)
 
 func (a *answer) prepared(st *wire.Prepared) {
 	text := "bind " + describe(st.Markers)
@@ -277,10 +280,7 @@ func describe(columns []wire.Column) string {
 
 func (a *answer) result(res *wire.Result) error {
 	for _, w := range res.Warnings {
-		// Cassandra is silent about inexact integers. Leaving the warning out keeps the value under comparison.
-		if !plan.IsIntegerWarning(w) {
-			a.line("warning: %s", w)
-		}
+		a.line("warning: %s", w)
 	}
 	switch res.Kind {
 	case wire.KindVoid:

@@ -185,12 +185,8 @@ func (o *description) table(t *schema.Table) {
 	for _, statement := range t.AddConstraints() {
 		o.row(t.Keyspace, "constraint", t.Name, statement)
 	}
-	indexes := map[string]*schema.Index{}
-	for _, x := range t.Indexes {
-		indexes[x.Name] = x
-	}
-	for _, name := range sorted(indexes) {
-		o.row(t.Keyspace, "index", name, indexes[name].Create(t))
+	for _, x := range plan.CreationOrder(t) {
+		o.row(t.Keyspace, "index", x.Name, x.Create(t))
 	}
 	for _, v := range t.NamedViews() {
 		o.view(v.Of(t))
@@ -267,6 +263,7 @@ func (o *description) named(all map[string]*schema.Keyspace) error {
 	if o.functions(ks, kind, n.Name); o.count > 0 {
 		return nil
 	}
+	name = ks.FullName()
 	switch kind {
 	case "table":
 		return plan.At(n, "Table '%s' not found in keyspace '%s'", n.Name, name)

@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // This file holds a client's CQL to the rules of SQL's tables. Single statements, batches, lightweight transactions and
@@ -22,7 +21,7 @@ import (
 
 // rowRules are the rules of one write that depend on the stored rows.
 type rowRules struct {
-	strict  bool // see dialect.NoUpserts
+	strict  bool // see dialect.StrictWrites
 	notNull bool // see dialect.NotNullRows
 }
 
@@ -33,10 +32,7 @@ func (r *request) rulesOf(w *plan.Write) rowRules {
 	if r.bound == nil || !r.bound.Written {
 		return rowRules{}
 	}
-	return rowRules{
-		strict:  r.bound.Rules.Has(dialect.NoUpserts) && dialect.StrictWrites.On(w.Table),
-		notNull: dialect.NotNullRows.On(w.Table),
-	}
+	return rowRules{strict: w.Strict(), notNull: dialect.NotNullRows.On(w.Table)}
 }
 
 // asksForAnyRow reports a strict UPDATE of only static columns, which applies if its partition has any row.
@@ -250,17 +246,4 @@ func (r *request) caution(warning string) { r.warnings = plan.AddCaution(r.warni
 func (r *request) cautionBound() {
 	p := r.bound
 	r.warnings = p.AppendWarnings(r.warnings, plan.WarnAlways)
-	if !p.Rules.Has(dialect.NoUpserts) {
-		r.warnings = p.AppendWarnings(r.warnings, plan.WarnOverwrite)
-	}
-	for i, v := range r.env.Values {
-		r.cautionMillis(p.Markers[i].Name, p.Markers[i].Type, v)
-	}
-}
-
-// cautionMillis warns if a client gives milliseconds to a timestamp of a database.
-func (r *request) cautionMillis(name string, t *types.Type, value []byte) {
-	if t.HasMicros() && r.bound != nil && r.bound.Written {
-		r.caution(plan.MillisWarning(name, t, value))
-	}
 }

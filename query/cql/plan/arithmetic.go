@@ -69,12 +69,12 @@ func (c *compiler) binary(e *cql.Binary, want *types.Type) (*Expr, error) {
 		}
 		v, err := operate(env, args[0], args[1])
 		env.Scratch.ReleaseTo(mark)
-		if err != nil {
+		if err != nil && !isOverflow(err) {
 			failed := wire.Errorf(wire.CodeFunctionFailure, "%sthe operation '%s %c %s' failed: %v", where(x.at), left.Type, e.Op, right.Type, err)
 			failed.Keyspace, failed.Function, failed.ArgTypes = "system", operatorNames[e.Op], []string{left.Type.String(), right.Type.String()}
 			return nil, withMathReason(failed, err)
 		}
-		return v, nil
+		return v, err
 	}}
 	return x, nil
 }
@@ -87,9 +87,11 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 	case rank(a) > 0 && rank(b) > 0:
 		t := resultType(a, b)
 		x.Type = unitOfResult(t, op, a, b)
-		return func(env *Env, l, r []byte) ([]byte, error) {
+		return func(_ *Env, l, r []byte) ([]byte, error) {
 			left, right := widen(a, l), widen(b, r)
-			env.checkOperation(op, t, left.i, right.i)
+			if err := x.checkOperation(op, left.i, right.i); err != nil {
+				return nil, err
+			}
 			return calculate(op, t, left, right)
 		}
 	case b.Kind == types.Duration && (op == '+' || op == '-'):
@@ -179,9 +181,8 @@ func (c *compiler) negate(e *cql.Negate, want *types.Type) (*Expr, error) {
 	if rank(v.Type) == 0 {
 		return nil, at(e, "the '-' operation is not supported on %s of type %s", cql.ColumnName(e.Value), v.Type)
 	}
-	f := &Function{Name: "-", Call: func(env *Env, x *Expr, args [][]byte) ([]byte, error) {
-		env.checkOperation('-', x.Type, 0, widen(x.Type, args[0]).i)
-		return negated(x.Type, args[0]), nil
+	f := &Function{Name: "-", Call: func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
+		return negated(x.Type, args[0]), x.checkOperation('-', 0, widen(x.Type, args[0]).i)
 	}}
 	return &Expr{Op: OpCall, Type: v.Type, Func: f, Args: []*Expr{v}, Name: "-"}, nil
 }

@@ -37,6 +37,8 @@ type ColumnSpec struct {
 	Type                  *types.Type
 	// ID identifies a column of SELECT * under any name. It is 0 for all other columns.
 	ID uint64
+	// ExactFor names the column that a bind parameter is written to, if NeedsExactTimes holds for that column.
+	ExactFor string
 }
 
 // BindsAlike reports whether values that were encoded for some bind parameters mean the same for others.
@@ -55,6 +57,8 @@ type Schema struct {
 	Settings *settings.Session // nil: the defaults
 	// Written says that the client has written the statement, so that its tables have the names of the session's database.
 	Written bool
+	// Decide returns the value that a constant has in its table, or nil if that is CQL's. The field may be nil.
+	Decide func(Term) []byte
 }
 
 // Keyspace finds a keyspace of either kind.
@@ -121,8 +125,6 @@ type Plan struct {
 	Warnings []Warning
 	// Written is Schema.Written: the statement is a client's CQL.
 	Written bool
-	// QuotesMicros says that a string literal stands for a timestamp of a database.
-	QuotesMicros bool
 	// FloatKeys are the WHERE clauses and inserted keys for which ChangedFloats may find something.
 	FloatKeys      []*Where
 	convertsFloats bool
@@ -194,8 +196,14 @@ func Prepare(parsed *cql.Parsed, s *Schema, keyspace string) (*Plan, error) {
 	}
 	p.Needs = append(c.needs(parsed.Statement), p.Needs...)
 	if p.Written {
+		if err := cmp.Or(p.requireExactTimes(), p.refuseMillis()); err != nil {
+			return nil, err
+		}
 		p.reviewWrites()
 		p.reviewCounts()
+		if err := CheckStreams(p.Writes()); err != nil {
+			return nil, err
+		}
 	}
 	return p, nil
 }
@@ -316,6 +324,11 @@ func (c *compiler) lookup(n cql.Name) (*schema.Table, error) {
 		return nil, refuse(dberr.UndefinedTable, n, noKeyspace)
 	}
 	k, ok := c.schema.Keyspace(ks)
+	if !ok && c.schema.Written {
+		if err := c.schema.CheckSchema("", n.Keyspace); err != nil {
+			return nil, refuse(dberr.UndefinedTable, n, "%v", err)
+		}
+	}
 	if !ok {
 		return nil, refuse(dberr.UndefinedTable, n, "keyspace %s does not exist%s", ks, c.nearKeyspace(ks))
 	}

@@ -30,9 +30,10 @@ type Relation struct {
 	Field    int       // of column.field = …; -1
 	Token    bool
 
-	by    *schema.Index // of LIKE: the index whose terms are compared
-	whole bool          // of LIKE: it has no wildcards
-	text  cql.Node
+	by       *schema.Index // whose terms are compared, or nil
+	whole    bool          // of LIKE: it has no wildcards
+	postgres bool          // of LIKE: the table's patterns are PostgreSQL's
+	text     cql.Node
 }
 
 // plain says that it restricts whole columns.
@@ -86,14 +87,17 @@ func (c *compiler) relation(r *cql.Relation) (*Relation, error) {
 	case cql.OnElement, cql.OnField:
 		return rel, c.partRelation(r, rel)
 	}
-	return rel, c.columnRelation(r, rel)
+	if err := c.columnRelation(r, rel); err != nil {
+		return nil, err
+	}
+	return rel, c.useDecidingIndex(rel)
 }
 
 func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 	col := rel.Columns[0]
 	switch r.Op {
 	case cql.Like, cql.NotLike:
-		if r.Op == cql.Like && hasLike(c.table, col) {
+		if r.Op == cql.Like && PatternIndex(c.table, col) != nil {
 			return c.operand(r, rel, col.Type, col.Name)
 		}
 		return refuse(dberr.UnsupportedRestriction, r,
@@ -121,7 +125,7 @@ func (c *compiler) columnRelation(r *cql.Relation, rel *Relation) error {
 // operand compiles the right side of a relation on one value of type t.
 func (c *compiler) operand(r *cql.Relation, rel *Relation, t *types.Type, name string) (err error) {
 	if r.Op != cql.In && r.Op != cql.NotIn {
-		rel.Operand, err = c.one(r.Value, t, name)
+		rel.Operand, err = c.one(r.Value, rel.Columns[0], t, name)
 		return err
 	}
 	if r.Value != nil {
@@ -130,7 +134,7 @@ func (c *compiler) operand(r *cql.Relation, rel *Relation, t *types.Type, name s
 	}
 	rel.List = make([]Operand, len(r.Values))
 	for i, v := range r.Values {
-		if rel.List[i], err = c.one(v, t, name); err != nil {
+		if rel.List[i], err = c.one(v, rel.Columns[0], t, name); err != nil {
 			return err
 		}
 	}
@@ -145,8 +149,8 @@ func (r *Relation) single() {
 	}
 }
 
-func (c *compiler) one(e cql.Expr, t *types.Type, name string) (Operand, error) {
-	x, err := c.expr(e, t, name)
+func (c *compiler) one(e cql.Expr, col *schema.Column, t *types.Type, name string) (Operand, error) {
+	x, err := c.valueOf(e, col, t, name)
 	return Operand{Parts: []*Expr{x}}, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -49,12 +50,16 @@ type Write struct {
 	Where *Where
 	// Inserts and Updates say which statement it is. A DELETE has neither.
 	Inserts, Updates bool
+	// Upsert says that the statement has USING UPSERT, which lifts dialect.StrictWrites.
+	Upsert bool
 	// Cells of regular columns, Statics of static ones.
 	Cells, Statics []Cell
 	// ListReads counts the cells that change elements of a list by index or by value: the rows are read first.
 	ListReads int
 	// ReadsRow says that a value depends on the row, as in a transaction's SET v = v + 1.
 	ReadsRow bool
+	// GeneratesKey says that a sequence gives a value of an INSERT's primary key, so its row must not exist.
+	GeneratesKey bool
 	// Marker says that the row's liveness is written (INSERT).
 	Marker bool
 	// Checks are those of the table's columns.
@@ -71,6 +76,9 @@ type Write struct {
 	// Counter says that the table is one of counters.
 	Counter bool
 }
+
+// Strict reports whether dialect.StrictWrites holds for the write, if a client has sent it.
+func (w *Write) Strict() bool { return !w.Upsert && dialect.StrictWrites.On(w.Table) }
 
 // Plain reports a write of one partition whose rows, if it names any, are one: what it costs is bounded by the size of its values.
 func (w *Write) Plain() bool {
@@ -110,6 +118,7 @@ func (c *compiler) target(n cql.Name) error {
 }
 
 func (c *compiler) using(u cql.Using, w *Write) (err error) {
+	w.Upsert = u.Upsert
 	if err := c.addTimeout(u.Timeout); err != nil {
 		return err
 	}
@@ -158,7 +167,7 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 			return nil, refuse(dberr.DuplicateColumn, id, "The column names contains duplicates: %s", col.Name)
 		}
 		seen[col] = true
-		v, err := c.expr(st.Values[i], col.Type, col.Name)
+		v, err := c.valueOf(st.Values[i], col, col.Type, col.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -234,6 +243,9 @@ func (w *Write) checkPartition(place cql.Node) error {
 	if len(absent) == 0 {
 		return at(place, "Only EQ and IN relation are supported on the partition key (unless you use the token() function) for UPDATE and DELETE statements")
 	}
+	if w.Table.HiddenKey() != nil {
+		return NullIn(absent[0], at(place, "Table %s has no primary key, which this statement requires", w.Table.FullName()))
+	}
 	return NullIn(absent[0], at(place,
 		"Some partition key parts are missing: %s; the PRIMARY KEY of %s is %s",
 		names(absent), w.Table.FullName(), keyText(w.Table)))
@@ -245,8 +257,11 @@ func (w *Write) missingKeys(place cql.Node, absent []*schema.Column) error {
 		names(absent), w.Table.FullName(), keyText(w.Table)))
 }
 
+// JSONMarker is the name of the bind parameter of INSERT … JSON ?.
+const JSONMarker = "[json]"
+
 func (c *compiler) insertJSON(st *cql.Insert, w *Write) (_ *Write, err error) {
-	w.JSON, err = c.expr(st.JSON, types.VarcharType, "[json]")
+	w.JSON, err = c.expr(st.JSON, types.VarcharType, JSONMarker)
 	return w, err
 }
 
@@ -280,12 +295,19 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 	if missing := w.missing(); len(missing) > 0 && (len(w.Cells) > 0 || w.onRow()) && !w.takesPrefix() {
 		return nil, w.missingKeys(st.Where[0], missing)
 	}
+	if c.schema.Written && w.Strict() && w.If == nil && !w.Counter && !w.Table.Transactional() {
+		return nil, at(st, "An UPDATE creates no row in a schema or database, but %s is not transactional, so this one "+
+			"can't tell whether its row exists. Add IF EXISTS, or USING UPSERT to create a missing row", w.Table.FullName())
+	}
 	return w, nil
 }
 
 // modified compiles the WHERE of UPDATE and DELETE: keys only.
 func (c *compiler) modified(where []cql.Relation, w *Write, kind string) error {
 	list, err := c.relations(where)
+	if err == nil && w.Timestamp == nil { // With a timestamp, the write copies one that was made in the stored order.
+		err = c.leaveToSQL(list, nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -364,7 +386,7 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 	case a.Field != nil:
 		err = c.fieldAssignment(a, &cell)
 	case a.Op == cql.Assign:
-		cell.Value, err = c.expr(a.Value, col.Type, col.Name)
+		cell.Value, err = c.valueOf(a.Value, col, col.Type, col.Name)
 	case c.lets != nil && !col.Type.IsCollection():
 		w.ReadsRow = true
 		cell.Value, err = c.adjusted(a, col)
@@ -558,6 +580,9 @@ func (c *compiler) batch(st *cql.Batch) (*Batch, error) {
 	b := &Batch{Type: st.Type}
 	if st.Using.TTL != nil {
 		return nil, at(st.Using.TTL, "Global TTL on the BATCH statement is not supported.")
+	}
+	if st.Using.Upsert {
+		return nil, at(st, "USING UPSERT is not supported on a BATCH: add it to each of its statements")
 	}
 	if err := c.addTimeout(st.Using.Timeout); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"net/http"
 	"slices"
@@ -33,7 +34,11 @@ type binder struct {
 }
 
 func valueFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte, error) {
-	return (&plan.Env{Scratch: m}).FromJSON(t, item)
+	value, err := (&plan.Env{Scratch: m}).FromJSON(t, item)
+	if err != nil {
+		return nil, err
+	}
+	return value, plan.CheckJSONMicros("this parameter", t, item, value)
 }
 
 // typeByJSON gives the bind parameters whose type a statement leaves open the types of their values. It returns nil if
@@ -135,9 +140,15 @@ func memberFor(marker string, markers []query.ColumnSpec, items map[string]json.
 }
 
 func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
+	if marker.Name == plan.JSONMarker && bytes.HasPrefix(item, []byte("{")) { // the row of INSERT … JSON ?
+		item, _ = jsontext.AppendQuote(nil, item) // the request has been checked for UTF-8
+	}
 	v, err := b.convert(b.memory, marker.Type, item)
 	if b.memory.Err() != nil {
 		return nil, charge(b.memory, 0)
+	}
+	if err == nil && marker.ExactFor != "" && plan.HasFinerTime(item) {
+		err = plan.FinerTimeError(marker.ExactFor)
 	}
 	if err != nil {
 		return nil, invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)

@@ -139,7 +139,7 @@ func (c *conn) copyIn(ctx context.Context, p *portal, statement *sql.Copy) (int6
 
 // copyFrom has the engine write the rows of a source.
 func (c *conn) copyFrom(ctx context.Context, p *portal, in *copySource) (int64, error) {
-	in.c, in.ctx, in.mark, in.input = c, ctx, c.message.Used(), c.input()
+	in.c, in.ctx, in.mark, in.input = c, ctx, c.message.Used(), c.input(p.plan)
 	in.memory.Open(ctx, nil)
 	defer func() {
 		in.memory.Reset()
@@ -269,6 +269,11 @@ func (s *copySource) value(i int, field []byte, format int16) ([]byte, error) {
 	value, err := decodeIn(field, s.oids[i], format, t, s.input)
 	if err != nil {
 		return nil, sqlstate.Default(map[int16]string{pgproto3.TextFormat: "22P02", pgproto3.BinaryFormat: "22P03"}[format], err)
+	}
+	if plan.NeedsExactTimes(s.Table, column) {
+		if err := checkExactTime(column.Name, field, s.oids[i], format, t, s.input); err != nil {
+			return nil, err
+		}
 	}
 	if column.HasLimit() { // the write does this too, but its error would not name the column
 		value, err = column.Fit(value)

@@ -118,11 +118,14 @@ func (c *conn) bindValues(p *portal, st *statement, m *pgproto3.Bind) error {
 			return err
 		}
 		format := formatOf(m.ParameterFormatCodes, at)
-		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.input())
+		value, err := decodeIn(m.Parameters[at], st.oids[at], format, st.plan.Markers[i].Type, c.input(st.plan))
 		if err != nil && format == pgproto3.BinaryFormat {
 			return sqlstate.Default(sqlstate.InvalidBinary, err)
 		} else if err != nil {
 			return sqlstate.Default(sqlstate.InvalidTextRepresentation, err)
+		}
+		if err := checkTimes(&st.plan.Markers[i], m.Parameters[at], value, st.oids[at], format, c.input()); err != nil {
+			return err
 		}
 		p.params.Values = append(p.params.Values, value)
 		p.retained += int64(len(value))

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
@@ -51,9 +52,9 @@ func (c *conn) textStyle() textStyle {
 	}
 }
 
-// input returns how the session reads bind parameters and the fields of COPY.
-func (c *conn) input() eval.Input {
-	in := eval.InputOf(c.state.Settings())
+// input returns how a statement reads bind parameters and the fields of COPY.
+func (c *conn) input(p *plan.Plan) eval.Input {
+	in := eval.InputOf(c.state.Settings(), p.Rules)
 	in.Client = c
 	return in
 }
@@ -128,8 +129,8 @@ func decodeIn(b []byte, oid uint32, format int16, to *types.Type, in eval.Input)
 		return decodeIn(b, oid, format, to, in)
 	}
 	if value, ok, err := decodeNested(b, oid, format, to, element); ok {
-		if err == nil && in.Client != nil && format == pgproto3.BinaryFormat && hasOtherLowerBound(b) {
-			in.Client.Caution("the lower bound of an array was dropped; all arrays start at 1")
+		if err == nil && format == pgproto3.BinaryFormat && hasOtherLowerBound(b) {
+			return nil, errorf(sqlstate.FeatureNotSupported, "an array's lower bound cannot be stored: send an array that starts at 1")
 		}
 		return value, err
 	}

@@ -152,10 +152,14 @@ func TestWorkOnRowsRequiresADraft(t *testing.T) {
 		"ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES t": ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t":              ErrNeedsDraft,
 		"CREATE TABLE n AS SELECT * FROM t WITH NO DATA": nil,
+		"DROP TABLE t, other":                            ErrNeedsDraft,
+		"TRUNCATE t, other":                              ErrNeedsDraft,
+		"ALTER TABLE other ADD c int, ADD d int":         ErrNeedsDraft,
 		"ALTER TABLE t ADD c int, ADD d int":             ErrNeedsDraft,
 		"ALTER TABLE t ADD c int":                        nil,
 	} {
 		e := newEngine(t)
+		e.must("CREATE TABLE other (k int PRIMARY KEY) WITH (transactional_mode = 'off')")
 		before := e.schema.Catalog
 		e.lacksDraft = true
 		if err := e.run(text); !errors.Is(err, want) || err != nil && e.schema.Catalog != before {

@@ -3,7 +3,6 @@ package distributed
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -55,6 +54,9 @@ type task struct {
 	few    int         // if not 0, the size of the first page
 	first  int         // if not 0, the scan ends once so many rows have met its conditions
 	nearby bool        // it is too little work to be sent elsewhere, if this node is an owner
+
+	number  int  // among the first tasks of a scan in the order of storage
+	resumed bool // it continues a paging state, so its pages are no blocks of the columnar cache; such tasks don't travel
 
 	replaces []task     // see gathered
 	moreKeys [][][]byte // that follow key: see keyTasks
@@ -172,6 +174,10 @@ func (r *reading) left() float64 { return float64(r.rows) * (1 - r.share) / max(
 
 // Scan implements sql.Source.
 func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eval.Batch) bool) {
+	if q.paging.isInStoredOrder() {
+		q.paging.scan(x, node, need, yield)
+		return
+	}
 	if q.locked[node.Number] == nil && !node.Table.Virtual {
 		if keys := node.Keys(x); keys != nil && keys.Union != nil && fault.KeyLookup.Take() {
 			operators.RowsOf(x, q.union(node, keys.Union), need)(yield)
@@ -190,6 +196,7 @@ func (q *query) Scan(x *eval.Run, node *sql.Scan, need eval.Set, yield func(*eva
 		if progress.advance(t, o); t.first > 0 && progress.given >= t.first {
 			o.next = nil
 		}
+		q.onePage.expect(x, progress.given)
 		return o.give(yield)
 	})
 	if !ended {
@@ -349,14 +356,35 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		}
 		return q.lookupTasks(x, node, keys)
 	}
+	return ringScan{q, node}.tasks(x), sql.ByToken
+}
+
+// ringScan is a scan for which no key or index finds the rows. EXPLAIN shows it without "by", or "by tags".
+type ringScan struct {
+	q    *query
+	node *sql.Scan
+}
+
+// report is the one place at which a query is found to scan a whole table.
+func (r ringScan) report() {
+	if !r.q.exec.Guardrails().AllowFiltering {
+		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
+			"restrict the partition key", r.node.Table.FullName())
+	}
+	r.q.warnings.add(r.q.ScanWarning(r.node))
+}
+
+// tasks returns the first task of each range, in the order of the ring.
+func (r ringScan) tasks(x *eval.Run) (list []task) {
+	q, node := r.q, r.node
+	if node.KeyFilter(x) == nil { // CQL needs no ALLOW FILTERING for tags either.
+		r.report()
+	}
 	q.preferPublished(node.Table)
 	q.pinNextToo()
-	if q.guardLoad(x, node); !q.exec.Guardrails().AllowFiltering {
-		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
-			"restrict the partition key", node.Table.Name)
-	}
+	q.guardLoad(x, node)
 	if node.Table.View != nil { // each of its pages asks the whole ring
-		return []task{{Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}}, sql.ByToken
+		return []task{{Range: wholeRing}}
 	}
 	place, _ := placement(q.Cluster.View(), node)
 	bits := q.sliceBitsOf(x, node)
@@ -368,7 +396,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 		nearby := bits == 0 && node.Table.Series != nil
 		list, at = append(list, task{Range: vnodes.Range{Start: at, End: end}, nearby: nearby}), end
 	}
-	return list, sql.ByToken
+	return list
 }
 
 // lookupTasks is tasks for reads by key or index.
@@ -421,7 +449,8 @@ func (s *scan) anywhere(ctx context.Context, t *task) outcome {
 
 // owners gives those in this data centre. Each slice has its favourite, whoever asks: the work is spread, and column blocks are kept once.
 func (s *scan) owners(t *task) []*vnodes.Node {
-	if t.key != nil || t.replaces != nil || s.private || s.node.Table.Options.Everywhere() || len(s.plan.Text) > maxSentText {
+	if t.key != nil || t.replaces != nil || t.resumed || s.private || s.node.Table.Options.Everywhere() ||
+		len(s.plan.Text) > maxSentText {
 		return nil
 	}
 	place, _ := placement(s.Cluster.View(), s.node)
@@ -498,7 +527,7 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	cached := false
 	if s.node.Table.Series != nil {
 		p, cached = s.seriesPage(ctx, t)
-	} else if t.key == nil {
+	} else if t.key == nil && !t.resumed {
 		var why rowOrigin
 		if p, why = s.cachedPage(ctx, t); why != fromCache {
 			defer func() { s.origins[why].Add(int64(p.read)) }()
@@ -508,12 +537,8 @@ func (s *scan) page(ctx context.Context, t *task) page {
 	if !cached && len(t.moreKeys) > 0 {
 		p = s.pageOfKeys(ctx, t)
 	} else if !cached {
-		values := t.key
-		if t.key == nil {
-			values = bounds(t.Range)
-		}
-		params := &exec.Params{Values: values, PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
-		if t.few > 0 && t.After == nil {
+		params := &exec.Params{Values: t.values(), PageSize: pageRows, PageState: t.After, Keys: s.keys, Terms: t.terms, Waits: t.key != nil}
+		if t.few > 0 && (t.After == nil || t.resumed) {
 			params.PageSize = min(t.few, pageRows)
 		}
 		if s.quiet.isRequired() {
@@ -590,13 +615,7 @@ func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, para
 		t.pace.Pause()
 		defer t.pace.Resume()
 	}
-	res := eval.Must(x.Run(ctx, p, params))
-	for i, warning := range res.Warnings { // of collection_sum; CQL's guardrails for pages don't apply to SQL
-		if strings.HasPrefix(warning, plan.WrapWarningPrefix) {
-			s.warnings.add(res.Warnings[i : i+1])
-		}
-	}
-	return res
+	return eval.Must(x.Run(ctx, p, params)) // CQL's warnings about pages don't apply to SQL
 }
 
 func (s *scan) typesOf(p *plan.Plan) []*types.Type {

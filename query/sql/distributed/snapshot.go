@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -292,13 +293,19 @@ func (r *Runner) isBehind(level consistency.Level) bool {
 }
 
 func (q *query) fallback() coordinator.Fallback {
-	switch {
-	case q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable && q.buffer.Serializable():
+	if q.Writes() || q.Locks && q.buffer != nil || q.whole.repeatable {
 		return coordinator.NoFallback
-	case q.whole.repeatable:
-		return coordinator.IfNeverHad
 	}
-	return coordinator.IfUnavailable
+	return fallbackAt(q.terms.Level, q.DC, q.Cluster.View().Ring)
+}
+
+// fallbackAt lets a query do without its snapshot only where it would otherwise depend on another datacenter.
+func fallbackAt(level consistency.Level, dc string, ring *vnodes.Ring) coordinator.Fallback {
+	isElsewhere := func(n *vnodes.Node) bool { return n.DC != dc }
+	if level.Local() && slices.ContainsFunc(ring.Nodes(), isElsewhere) {
+		return coordinator.IfUnavailable
+	}
+	return coordinator.NoFallback
 }
 
 // joinSnapshot has a task of another node's query read that query's snapshot.

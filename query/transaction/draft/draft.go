@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -30,6 +31,10 @@ const MaxChanges = 4096
 //  1. The transaction's catalog is the cluster's newest one with the pending changes applied.
 //  2. Each table, index and column of that catalog is stored under the same id in the cluster's, maybe by another name.
 type Draft struct {
+	// Alone says that the running statement is the only one of its transaction that changes anything. Only such a
+	// statement may make a change that a rollback cannot undo.
+	Alone bool
+
 	keeper *Keeper
 	id     string
 	await  Await
@@ -46,9 +51,6 @@ type Draft struct {
 	layers         []schema.Layer    // see CommitLayers
 	prepared       *preparedFiles    // see PrepareLayers
 	reserved       bool              // the cluster may know of a reservation
-
-	holdsValues bool // see HoldsValues
-	kept        bool // Keep has changed what a rollback does
 
 	mu      sync.Mutex
 	pending pending
@@ -194,13 +196,17 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 	}
 	s := statement{Draft: d, ctx: ctx, ch: *ch.WithCompanions(), before: d.Catalog()}
 	if sets, _ := ch.LogOptions(); sets && ch.Op == schema.AlterTable || ch.RenamesTable() {
-		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp()}
+		shows := ch.ShowsLog(s.before) && feature.ShownLogs.In(d.keeper.cluster.ProtocolVersion())
+		s.ch.More.Log = &schema.LogChange{Time: d.keeper.cluster.Timestamp(), Shows: shows}
 	}
 	if s.after, target, err = s.before.Apply(&s.ch, s.before.Epoch+1); err != nil || s.after == s.before {
 		return target, "", err
 	}
 	s.ch.IfExists = false // it has been decided
 	s.table, _ = s.before.Table(ch.Keyspace, ch.Name)
+	if err := s.checkMode(); err != nil {
+		return target, "", err
+	}
 	switch ch.Op {
 	case schema.CreateTable:
 		err = s.createTable()
@@ -216,8 +222,6 @@ func (d *Draft) ChangeSchema(ctx context.Context, ch *schema.Change) (target sch
 		err = s.alterKeyspace()
 	case schema.CreateKeyspace:
 		err = s.createKeyspace()
-	case schema.CreateType:
-		err = s.createType()
 	default:
 		err = s.postpone()
 	}
