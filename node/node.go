@@ -221,12 +221,11 @@ func (n *instance) start(ctx context.Context) (_ *instance, err error) {
 		return nil, err
 	}
 	recorded := false
-	checkNames := func() error { return n.security.CheckNodeNames(n.directory.Peers()) }
 	checkRecord := func() (err error) {
 		recorded, err = n.security.CheckRecord(n.engine)
 		return err
 	}
-	for _, step := range []func() error{n.openSecurity, checkNames, n.reservePorts, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
+	for _, step := range []func() error{n.openSecurity, n.reservePorts, n.openStore, checkRecord, n.openTransport, n.openTopology, n.openCluster} {
 		if err := step(); err != nil {
 			return nil, err
 		}
