@@ -31,6 +31,7 @@ func ShellCommand() *cli.Command {
 			&cli.StringFlag{Name: "e", Aliases: []string{"execute"}, Usage: "run `STATEMENTS` and exit"},
 			&cli.StringFlag{Name: "f", Aliases: []string{"file"}, Usage: "run the statements in `FILE` and exit; - is standard input"},
 			&cli.BoolFlag{Name: "continue-on-error", Usage: "go on after a failed statement; by default, a script ends there"},
+			&cli.BoolFlag{Name: "stop-on-error", Hidden: true, Usage: noEffect("a script ends at its first error by default")},
 			&cli.StringFlag{Name: "set", Aliases: []string{"v", "variable"},
 				Usage: "set a variable, given as `NAME=VALUE`, which statements use as :'NAME'; can be repeated"},
 			&cli.StringFlag{Name: "k", Aliases: []string{"keyspace"}, Usage: "use `KEYSPACE`"},
@@ -62,6 +63,9 @@ func scriptsOf(c *cli.Context) (scripts []shell.Script) {
 }
 
 func runShell(c *cli.Context) error {
+	if c.Bool("stop-on-error") && c.Bool("continue-on-error") {
+		return usage("--stop-on-error and --continue-on-error exclude each other")
+	}
 	o := shell.Options{
 		Port: os.Getenv("CQLSH_PORT"), Keyspace: c.String("k"), Scripts: scriptsOf(c), Format: c.String("format"),
 		User: me.User, Password: me.Password, TLS: me.TLS, ConnectTimeout: c.Duration("connect-timeout"), RequestTimeout: c.Duration("request-timeout"),

@@ -22,7 +22,7 @@ var foreignShellFlags = []struct{ names, advice string }{
 	{"l list", `use -e "SHOW DATABASES"`},
 	{"o output tee", `use -e '\o FILE' before the statements`},
 	{"1 single-transaction", "use -e BEGIN -f FILE -e COMMIT, with -d DATABASE or --language sql"},
-	{"bail abort-source-on-error stop-on-error", "leave it out, because a script ends at its first error"},
+	{"bail abort-source-on-error", "leave it out, because a script ends at its first error"},
 	{"force", "use --continue-on-error"},
 	{"csv A t F B N batch no-align tuples-only skip-column-names noheader", "use --format csv"},
 	{"x E expanded vertical line", "use --format vertical"},

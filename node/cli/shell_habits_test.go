@@ -18,6 +18,7 @@ func TestShellNamesItsSpellingOfOtherShellsFlags(t *testing.T) {
 		{"-At", "--format csv", "--format csv"},
 		{"-csv", "--format csv", "--format csv"},
 		{"--force", "--continue-on-error", "--continue-on-error -v a=1 --set b=2"},
+		{"--bail", "leave it out", "--stop-on-error"},
 		{"--ssl", "--tls-ca FILE", "--tls-ca ca.crt"},
 		{"postgres://ann:secret@db1/shop", "accepts no URL", "--host db1 -u ann -d shop"},
 		{"-formt csv", "did you mean --format", "--format csv"},
