@@ -77,14 +77,8 @@ func restore(c *cli.Context, n remote.Node) error {
 		Merge:       c.Bool("merge"),
 		Roles:       c.Bool("roles"),
 		FromCluster: c.String("from-cluster"),
-		Command:     repeatedCommand(c, n),
-		Confirm: func(warning string) bool {
-			if c.Bool("yes") {
-				return true
-			}
-			stderr.Println(warning)
-			return terminal(os.Stdin) && terminal(stderr) && confirmed(os.Stdin, stderr)
-		},
+		Command:     repeatedCommand(c, n, "restore", c.Args().First()),
+		Confirm:     confirmMerge(c),
 	})
 	if err != nil {
 		return err
@@ -99,6 +93,17 @@ func restore(c *cli.Context, n remote.Node) error {
 	s.Notes = append(s.Notes, advice...)
 	err = printResult(c, s, func() { stdout.Println(strings.Join(append(lines, advice...), "\n")) })
 	return cmp.Or(err, failIfMissing(&s, "the restore is incomplete; the cluster lacks"))
+}
+
+// confirmMerge returns the RestoreOptions.Confirm of a command with --yes. Only a terminal is asked.
+func confirmMerge(c *cli.Context) func(warning string) bool {
+	return func(warning string) bool {
+		if c.Bool("yes") {
+			return true
+		}
+		stderr.Println(warning)
+		return terminal(os.Stdin) && terminal(stderr) && confirmed(os.Stdin, stderr)
+	}
 }
 
 // namesToReach returns the names of the form DATABASE.SCHEMA.TABLE that the restored tables are to have.
@@ -126,16 +131,18 @@ func backupSchemas(c *cli.Context) []schema.Place {
 	return places
 }
 
-// repeatedCommand is the beginning of another restore from the same destination into the same cluster, for a shell.
-// It leaves out the password.
-func repeatedCommand(c *cli.Context, n remote.Node) string {
-	words := []string{"nodedb", "restore", c.Args().First(), "--host", n.Host}
+// repeatedCommand is the beginning of another restore or undrop into the same cluster, for a shell. It leaves out the password.
+func repeatedCommand(c *cli.Context, n remote.Node, command ...string) string {
+	words := slices.Concat([]string{"nodedb"}, command, []string{"--host", n.Host})
 	for _, flag := range []string{
 		"http-port", "ca-key", "username", "tls-ca", "tls-cert", "tls-key", "tls-node-names", "key-file", "from-cluster", "temp-dir",
 	} {
 		if c.IsSet(flag) {
 			words = append(words, "--"+flag, fmt.Sprint(c.Value(flag)))
 		}
+	}
+	if c.Bool("allow-insecure") {
+		words = append(words, "--allow-insecure")
 	}
 	for i, word := range words {
 		if !plainWord.MatchString(word) {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -66,11 +65,8 @@ func undrop(c *cli.Context, n remote.Node) error {
 	lowerPriority(c)
 	s, advice, err := backup.Undrop(c.Context, n, backup.RestoreOptions{
 		ReadOptions: readOptions(c, names, throttle),
-		As:          as, Merge: c.Bool("merge"), Roles: c.Bool("roles"), Command: "nodedb undrop --host " + n.Host,
-		Confirm: func(warning string) bool {
-			stderr.Println(warning)
-			return c.Bool("yes") || confirmed(os.Stdin, stderr)
-		},
+		As:          as, Merge: c.Bool("merge"), Roles: c.Bool("roles"), Command: repeatedCommand(c, n, "undrop"),
+		Confirm: confirmMerge(c),
 	})
 	if err != nil {
 		return err
