@@ -151,6 +151,7 @@ func (n *instance) openTopology() error {
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
 		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine, Logger: n.logger},
 	}
+	n.snapshots.Register(n.metrics)
 	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,

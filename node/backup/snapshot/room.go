@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 )
 
 // This file deletes automatic snapshots before their time, so that they never fill a disk.
@@ -45,6 +46,12 @@ func (b *budget) add(s *Snapshot) {
 		b.young.Add(1)
 	}
 	background.Signal(b.woken())
+}
+
+// Register adds the Keeper's metrics to a registry.
+func (k *Keeper) Register(r *metrics.Registry) {
+	r.GaugeFunc("nodedb_auto_snapshot_bytes", "Size of the automatic snapshots, such as the copies of dropped tables, "+
+		"including files that the store has too. It may lag by a minute.", func() float64 { return float64(k.budget.bytes.Load()) })
 }
 
 // hasRoom reports whether an automatic snapshot may be taken. On a full disk, deleting is how space is freed.

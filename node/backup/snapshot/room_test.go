@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
@@ -56,5 +57,14 @@ func TestWhatAPowerFailureLeavesOfAYoungSnapshotIsDeleted(t *testing.T) {
 	err := h.Expire(time.Time{})
 	if left, _ := h.FS.List(h.Dir); len(left) > 0 || err != nil {
 		t.Errorf("%v are left: %v", left, err)
+	}
+}
+
+func TestAMetricHasTheSizeOfAutomaticSnapshots(t *testing.T) {
+	k, registry := &Keeper{}, metrics.NewRegistry()
+	k.Register(registry)
+	k.budget.add(&Snapshot{Files: []File{{Name: "a", Bytes: 3}, {Name: "b", Bytes: 4}}})
+	if got, _ := registry.Value("nodedb_auto_snapshot_bytes"); got != 7 {
+		t.Errorf("the metric is %v, want 7", got)
 	}
 }

@@ -191,6 +191,7 @@ func (s *Shortcut) Reset() {
 //	coordinator/acceptor     TestNoStoredRoundIsFilteredOut                  a Bloom filter of Paxos state
 //	coordinator/readrepair   TestMergeAgainstTwin                            a row on which all replicas agree
 //	coordinator/replica      TestTheOwnReplicaStoresWhatOthersDo             a write that is not encoded
+//	node/backup              TestUndropBringsBackSmallAndLargeTables         the copy of a small dropped table, without a flush
 //	node/harness/sim         TestHotRequestsTravelInGroups                   shared reads and combined writes
 //	query/formats/lineproto  TestShortNumbersAreReadAsByStrconv              numbers of few digits
 //	query/integration        TestPagesContinueWithoutTheirCursor             a cursor that has the page after a position
