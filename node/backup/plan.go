@@ -42,12 +42,17 @@ type request struct {
 	nodes    map[string]int  // how many own tokens in each datacenter; nil: replication stays as it was
 }
 
+// catalogOf returns the catalog of a table's backup.
+func (r *request) catalogOf(t *schema.Table) *schema.Catalog {
+	if m := r.origins[t]; m != nil {
+		return m.state.Catalog
+	}
+	return r.backup
+}
+
 // keyspaceOf returns a table's keyspace as the table's backup has it.
 func (r *request) keyspaceOf(t *schema.Table) *schema.Keyspace {
-	if m := r.origins[t]; m != nil {
-		return m.state.Catalog.Keyspaces[t.Keyspace]
-	}
-	return r.backup.Keyspaces[t.Keyspace]
+	return r.catalogOf(t).Keyspaces[t.Keyspace]
 }
 
 func (r *request) idOf(t *schema.Table) string {
@@ -125,6 +130,7 @@ type restorePlan struct {
 	byForm        map[string]string // by the statement that creates a unique index, the one with the equality of old releases
 	unchecked     map[string]string // by the statement that adds a constraint, the one that adds it as NOT VALID
 	targets       map[*schema.Table]*target
+	reopened      map[*schema.Table]bool // their targets must be empty: see truncated.go
 	notes         []string
 }
 
@@ -141,7 +147,11 @@ func planRestore(r request) (*restorePlan, error) {
 	p := &planner{catalog: r.live}
 	p.asked, p.targets, p.violated = r, map[*schema.Table]*target{}, map[string]bool{}
 	p.request, p.unchecked, p.byForm = &p.asked, map[string]string{}, map[string]string{}
+	p.reopened = map[*schema.Table]bool{}
 	if err := p.checkNewName(); err != nil {
+		return nil, err
+	}
+	if err := p.reopenTruncated(); err != nil {
 		return nil, err
 	}
 	p.addDatabases()
@@ -339,8 +349,8 @@ func (k *keyspacePlanner) createKeyspace() error {
 	return k.add(&k.before, ks.Create())
 }
 
-func (k *keyspacePlanner) incompleteComment(from *schema.Table) string {
-	return schema.RestoringComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, k.idOf(from))
+func (r *request) incompleteComment(from *schema.Table) string {
+	return schema.RestoringComment + fmt.Sprintf("%s.%s of backup %s", from.Keyspace, from.Name, r.idOf(from))
 }
 
 func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
@@ -360,13 +370,8 @@ func (k *keyspacePlanner) chooseTarget(from *schema.Table) error {
 			"which keeps its newer writes and deletions", to)
 	}
 	if !to.incomplete {
-		if live.Constraints.Enforced() || k.live.IsLinked(live) {
-			return fmt.Errorf("%s has foreign keys, CHECK constraints or generated columns, which merged rows could violate: "+
-				"restore it under another name with --as, and copy rows with INSERT … SELECT", to)
-		}
-		if others := slices.DeleteFunc(slices.Clone(live.Indexes.Unique()), live.IsKeyIndex); len(others) > 0 {
-			return fmt.Errorf("%s has the unique index %s, which merged rows could violate: drop the index, restore, and create it again",
-				to, others[0].Name)
+		if err := checkMerge(k.live, live); err != nil {
+			return err
 		}
 	}
 	if renamed := tableWithID(k.live, from.ID); renamed != nil && !to.incomplete && live.ID != from.ID && k.as == "" {

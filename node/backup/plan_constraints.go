@@ -85,6 +85,21 @@ func (p *planner) addConstraints() {
 				p.addConstraint(&p.after, to, l.Add())
 			}
 		}
+		p.noteLostLinks(from)
+	}
+}
+
+// noteLostLinks names the foreign keys to a table that DROP … CASCADE has taken from tables which are not restored.
+func (p *planner) noteLostLinks(parent *schema.Table) {
+	for _, l := range p.catalogOf(parent).LinksTo(parent) {
+		child := tableWithID(p.live, l.Child.ID)
+		restored := slices.ContainsFunc(p.tables, func(t *schema.Table) bool { return t.ID == l.Child.ID })
+		if p.as != "" || child == nil || restored || child.Constraints.ForeignKey(l.Name) != nil {
+			continue
+		}
+		to, name := p.targets[parent], p.live.Keyspaces[child.Keyspace].NameOf(child.Name)
+		p.note("%s no longer has its foreign key to %s. To add it, run: ALTER TABLE %s ADD CONSTRAINT %s %s;",
+			name, to, name.Format(schema.QuoteSQL), schema.QuoteSQL(l.Name), l.Definition(to.fullName.Format(schema.QuoteSQL)))
 	}
 }
 
@@ -116,11 +131,7 @@ func lackedBy(live, from *schema.Table) *schema.Table {
 // linkOf returns a foreign key between the targets. If its parent is not restored, it refers to the table that has the
 // parent's name. It returns nil if there is none.
 func (p *planner) linkOf(from *schema.Table, f *schema.ForeignKey) *schema.Link {
-	catalog := p.backup
-	if m := p.origins[from]; m != nil {
-		catalog = m.state.Catalog
-	}
-	parent, to := tableWithID(catalog, f.Parent), p.targets[from]
+	parent, to := tableWithID(p.catalogOf(from), f.Parent), p.targets[from]
 	if parent == nil {
 		return nil
 	}

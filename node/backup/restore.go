@@ -189,6 +189,9 @@ func (r *restoring) plan(ctx context.Context, asked request) error {
 			}
 			to.mayHide = !to.isEmpty(ctx, r.node)
 		}
+		if to.mayHide && r.reopened[from] {
+			return fmt.Errorf("%s was written to after its TRUNCATE. %w", to, checkMerge(asked.live, tableWithID(asked.live, to.id)))
+		}
 	}
 	return nil
 }

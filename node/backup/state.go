@@ -89,11 +89,14 @@ func (r *restoring) sequenceFloors(from *schema.Table) (floors []api.SequenceFlo
 	if home == nil || r.targets[home] != nil || r.forMount || from.Options.IsSequence() {
 		return nil
 	}
+	live, ok := r.asked.live.Table(r.targets[from].keyspace, plan.SequencesTable)
+	inherits := ok && live.Storage == home.Storage && live.ID == home.ID // a position outlives its table
 	for _, c := range sequence.ColumnsOf(from) {
-		if p := findPosition(m.Sequences, from, c); p == nil {
+		switch p := findPosition(m.Sequences, from, c); {
+		case p == nil && !inherits:
 			r.notes = append(r.notes, fmt.Sprintf("Column %s of %s may repeat the numbers of deleted rows. To prevent that, "+
 				"restore %s with it, or use setval.", c.Name, r.targets[from], home.FullName()))
-		} else if p.Next != nil {
+		case p != nil && p.Next != nil:
 			floors = append(floors, api.SequenceFloor{Column: c.Name, Next: *p.Next})
 		}
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
@@ -83,4 +84,85 @@ func TestABackupOfADroppedTableReplacesNoOther(t *testing.T) {
 			t.Errorf("the backup of %s has the scope %v", dropped.Snapshot, m.scope)
 		}
 	}
+}
+
+// startShop returns a session in a database whose tables have rows, and each kind of constraint.
+func startShop(t *testing.T) *session {
+	c := startCluster(t, func(c *config.Config) { c.PostgresPort = loopback.Ports() })
+	c.connect("system").do("CREATE DATABASE shop")
+	shop := c.connect("shop")
+	shop.do("CREATE TABLE p (id serial PRIMARY KEY, code text UNIQUE, n int CHECK (n > id), twice int GENERATED ALWAYS AS (2 * n) STORED)",
+		"CREATE TABLE c (id int PRIMARY KEY, code text REFERENCES p (code))",
+		"INSERT INTO p (code, n) VALUES ('a', 5), ('b', 6)", "INSERT INTO c VALUES (1, 'a')")
+	return shop
+}
+
+// wantShop checks the rows and the constraints of startShop.
+func (s *session) wantShop() {
+	s.Helper()
+	if got, want := s.do("SELECT * FROM p ORDER BY id; SELECT * FROM c"), "1 a 5 10 2 b 6 12 1 a"; got != want {
+		s.Errorf("the rows are %q, want %q", got, want)
+	}
+	for statement, code := range map[string]string{
+		"INSERT INTO p (code) VALUES ('b')": "23505", "INSERT INTO p (n) VALUES (0)": "23514",
+		"INSERT INTO c VALUES (2, 'z')": "23503", "DELETE FROM p WHERE code = 'a'": "23503",
+	} {
+		if _, err := s.try(statement); err == nil || !strings.Contains(err.Error(), code) {
+			s.Errorf("%s: %v, want %s", statement, err, code)
+		}
+	}
+	for _, name := range []string{"shop.p", "shop.c"} {
+		if o := s.table(name).Options; o.Comment != "" || o.GCGraceSeconds == math.MaxInt32 {
+			s.Errorf("%s is still marked: %q, with a grace of %d", name, o.Comment, o.GCGraceSeconds)
+		}
+	}
+}
+
+func TestUndropRefillsTruncatedTablesWithConstraints(t *testing.T) {
+	t.Parallel()
+	shop := startShop(t)
+	shop.do("TRUNCATE c")
+	shop.undrop(RestoreOptions{Merge: true}, "shop.c")
+	shop.wantShop()
+
+	shop.do("TRUNCATE p RESTART IDENTITY CASCADE")
+	transport := &watchedPages{table: "shop.p", before: func() error { return errors.New("cut off") }}
+	defer transport.CloseIdleConnections()
+	n := remote.New(shop.node.Endpoints().HTTP, 0, credentials.Me{}, &http.Client{Transport: transport})
+	_, _, err := Undrop(t.Context(), n, RestoreOptions{Merge: true, ReadOptions: ReadOptions{Tables: []string{"shop"}}})
+	if err == nil || !strings.Contains(err.Error(), "cut off") {
+		t.Fatalf("the command was not cut off: %v", err)
+	}
+	shop.undrop(RestoreOptions{Merge: true}, "shop")
+	shop.wantShop()
+}
+
+func TestUndropLeavesTruncatedTablesThatHaveChanged(t *testing.T) {
+	t.Parallel()
+	for _, change := range []string{"INSERT INTO c VALUES (7, NULL)", "ALTER TABLE c ADD CHECK (id > length(code))"} {
+		shop := startShop(t)
+		shop.do("TRUNCATE c", change)
+		before := shop.table("shop.c").Epoch
+		_, _, err := Undrop(t.Context(), shop.remote(), RestoreOptions{Merge: true, ReadOptions: ReadOptions{Tables: []string{"shop.c"}}})
+		if err == nil || !strings.Contains(err.Error(), "--as") || shop.table("shop.c").Epoch != before {
+			t.Errorf("after %s: %v", change, err)
+		}
+	}
+}
+
+// The only notes are those on the foreign keys, because the serial column goes on from its position.
+func TestUndropNamesTheForeignKeysThatACascadeDropped(t *testing.T) {
+	t.Parallel()
+	shop := startShop(t)
+	shop.do("CREATE TABLE later (id int PRIMARY KEY REFERENCES p)", "DROP TABLE p CASCADE")
+	s, _, err := Undrop(t.Context(), shop.remote(), RestoreOptions{ReadOptions: ReadOptions{Tables: []string{"shop.p"}}})
+	must(t, err)
+	if len(s.Notes) != 2 {
+		t.Fatalf("the notes are %q, want one for each foreign key", s.Notes)
+	}
+	for _, note := range s.Notes {
+		_, statement, _ := strings.Cut(note, "run: ")
+		shop.do(statement)
+	}
+	shop.wantShop()
 }

@@ -104,8 +104,9 @@ func excerpt(c *schema.Catalog, tables []*schema.Table) *schema.Catalog {
 			return c
 		}
 		need(t)
-		for _, l := range c.LinksOf(t) {
+		for _, l := range slices.Concat(c.LinksOf(t), c.LinksTo(t)) {
 			need(l.Parent)
+			need(l.Child)
 		}
 	}
 	part := &schema.Catalog{Epoch: c.Epoch, Highest: c.Highest, Roles: c.Roles, Keyspaces: map[string]*schema.Keyspace{}}
