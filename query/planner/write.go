@@ -64,7 +64,7 @@ func mayBeCQL(w *syntax.Write) bool {
 // refusesValue reports whether SQL has understood a statement, and refuses one of its values.
 func refusesValue(refusal error) bool {
 	state := sqlstate.Of(refusal)
-	return strings.HasPrefix(state, "22") || state == "42804" || state == sql.GeneratedAlways
+	return strings.HasPrefix(state, "22") || state == "42804" || state == plan.GeneratedAlways
 }
 
 // misreadsDate reports whether SQL has refused a value that CQL may take for a number of days, such as '20241399'.

@@ -65,9 +65,6 @@ func RefusesDuplicates(t *schema.Table) bool {
 	return dialect.StrictWrites.On(t) && t.Transactional() && t.HiddenKey() == nil
 }
 
-// GeneratedAlways is the SQLSTATE of a value for a column that is GENERATED ALWAYS.
-const GeneratedAlways = "428C9"
-
 func generatedAlways(c *schema.Column) bool {
 	s, _ := plan.SequenceOf(c)
 	return s.Always
@@ -76,10 +73,10 @@ func generatedAlways(c *schema.Column) bool {
 // checkGiven refuses an INSERT's own value for a column that is GENERATED ALWAYS.
 func (b *writeBinder) checkGiven(c *schema.Column) {
 	if b.t.Constraints.GenerationOf(c) != nil {
-		eval.FailAs(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, which is generated", c.Name)
+		eval.FailAs(plan.GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, which is generated", c.Name)
 	}
 	if !b.st.Overriding && generatedAlways(c) {
-		eval.Fail(sqlstate.WithHint(sqlstate.Errorf(GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
+		eval.Fail(sqlstate.WithHint(sqlstate.Errorf(plan.GeneratedAlways, "cannot insert a non-DEFAULT value into column %s, "+
 			"which is GENERATED ALWAYS", c.Name), "Use OVERRIDING SYSTEM VALUE to override."))
 	}
 }
@@ -89,7 +86,7 @@ func (b *writeBinder) checkIdentity() {
 	for _, a := range b.st.Set {
 		if c, ok := b.t.Column(a.Column); ok && (generatedAlways(c) || b.t.Constraints.GenerationOf(c) != nil) && !syntax.IsDefault(b.source, a.Value) {
 			b.at = a.At
-			eval.FailAs(GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
+			eval.FailAs(plan.GeneratedAlways, "column %s is GENERATED ALWAYS, and can only be updated to DEFAULT", c.Name)
 		}
 	}
 }

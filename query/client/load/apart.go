@@ -102,7 +102,7 @@ func (l *loader) idleStatement(all []column) string {
 		return "SELECT " + quote(all[0].name) + " FROM " + l.apart.table.String()
 	}
 	columns := slices.DeleteFunc(slices.Clone(all), func(c column) bool { return c.kind == "times" })
-	return newStatement(l.keyspace, l.table, columns, 0, false).cql
+	return l.newStatement(columns, 0, false).cql
 }
 
 // openApart learns the table's types. Uploads through a node's own listener have no session.

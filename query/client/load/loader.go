@@ -375,7 +375,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s into %s: %w", l.in.Name, l.name, err)
 	}
-	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL, false)
+	l.stmt = l.newStatement(made.storedColumns(columns), l.o.TTL, false)
 	if l.apart != nil && l.apart.takesAll() {
 		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.idleStatement(all)}
 		p, err = conn.Prepare(ctx, l.stmt.cql)
@@ -412,21 +412,16 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	return l.findHosts(ctx, conn, addr, all), p, nil
 }
 
-// allowOverwrites returns the prepared INSERT p, or for a strict table the same with USING UPSERT. A row is sent again
-// after a timeout, and the last line of a key wins.
+// allowOverwrites returns the prepared INSERT p of a table that the load has created, or another if its keyspace has
+// made that table strict.
 func (l *loader) allowOverwrites(ctx context.Context, conn Conn, p *wire.Prepared) (*wire.Prepared, error) {
-	if l.stmt.conditional || l.apart != nil && l.apart.takesAll() {
+	if !l.o.Create || l.stmt.conditional {
 		return p, nil
 	}
-	if l.o.Create { // Its keyspace may have made the table transactional.
-		if err := l.readOptions(ctx, conn); err != nil {
-			return nil, err
-		}
+	if err := l.readOptions(ctx, conn); err != nil || !l.strict {
+		return p, err
 	}
-	if !l.strict || !l.transactional {
-		return p, nil
-	}
-	l.stmt.cql += " AND UPSERT"
+	l.stmt.cql = l.newStatement(l.stmt.columns, l.o.TTL, false).cql
 	return conn.Prepare(ctx, l.stmt.cql)
 }
 
@@ -478,7 +473,7 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 	if err := l.stmt.adopt(p); err != nil || l.stmt.conditional || !l.keyMayExist() {
 		return p, err
 	}
-	l.stmt = newStatement(l.keyspace, l.table, l.stmt.columns, l.o.TTL, true)
+	l.stmt = l.newStatement(l.stmt.columns, l.o.TTL, true)
 	return l.prepareStatement(ctx, conn)
 }
 

@@ -79,7 +79,7 @@ func (l *loader) allowKeyPrefixes(ctx context.Context, conn Conn, all []column) 
 	if l.o.lent || len(short) == len(all) || len(values) > 1 || isStatic || slices.ContainsFunc(all, hasDefault) {
 		return nil
 	}
-	probe := newStatement(l.keyspace, l.table, short, 0, false).cql
+	probe := l.newStatement(short, 0, false).cql
 	if l.counters {
 		var keys []string
 		for _, c := range slices.DeleteFunc(short, func(c column) bool { return !c.isKey() }) {
@@ -110,22 +110,30 @@ type statement struct {
 	conditional bool // it has IF NOT EXISTS instead of the timestamp: see conditional.go
 }
 
-func newStatement(keyspace, table string, columns []column, ttl int32, conditional bool) *statement {
+// newStatement returns the INSERT of some columns. A strict table requires USING UPSERT to overwrite a row, as one that
+// is sent again after a timeout does, and to take values for columns that are GENERATED ALWAYS.
+func (l *loader) newStatement(columns []column, ttl int32, conditional bool) *statement {
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = quote(c.name)
 	}
-	clauses := "USING TIMESTAMP ?"
-	switch {
-	case conditional && ttl > 0:
-		clauses = fmt.Sprintf("IF NOT EXISTS USING TTL %d", ttl)
-	case conditional:
-		clauses = "IF NOT EXISTS"
-	case ttl > 0:
-		clauses = fmt.Sprintf("USING TTL %d AND TIMESTAMP ?", ttl)
+	var using, clauses []string
+	if ttl > 0 {
+		using = append(using, fmt.Sprintf("TTL %d", ttl))
 	}
-	cql := fmt.Sprintf("INSERT INTO %s.%s (%s) VALUES (%s) %s", quote(keyspace), quote(table),
-		strings.Join(names, ", "), strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", "), clauses)
+	if conditional {
+		clauses = append(clauses, "IF NOT EXISTS")
+	} else {
+		using = append(using, "TIMESTAMP ?")
+	}
+	if l.strict {
+		using = append(using, "UPSERT")
+	}
+	if using != nil {
+		clauses = append(clauses, "USING "+strings.Join(using, " AND "))
+	}
+	cql := fmt.Sprintf("INSERT INTO %s.%s (%s) VALUES (%s) %s", quote(l.keyspace), quote(l.table),
+		strings.Join(names, ", "), strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", "), strings.Join(clauses, " "))
 	return &statement{cql: cql, columns: columns, conditional: conditional}
 }
 

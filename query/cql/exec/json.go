@@ -33,6 +33,9 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 		if !ok {
 			return nil, w.JSON.Errorf("JSON values map contains unrecognized column: %s", name)
 		}
+		if refusal := w.CheckGiven(col); refusal != nil {
+			return nil, refusal
+		}
 		if values[col], err = r.bound.FromJSON(&r.env, col.Type, raw); err != nil {
 			return nil, w.JSON.Errorf("Error decoding JSON value for %s: %v", col.Name, err)
 		}

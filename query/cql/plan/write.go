@@ -167,6 +167,9 @@ func (c *compiler) insert(st *cql.Insert) (*Write, error) {
 			return nil, refuse(dberr.DuplicateColumn, id, "The column names contains duplicates: %s", col.Name)
 		}
 		seen[col] = true
+		if err := c.checkGiven(w, col, id); err != nil {
+			return nil, err
+		}
 		v, err := c.valueOf(st.Values[i], col, col.Type, col.Name)
 		if err != nil {
 			return nil, err
@@ -377,6 +380,9 @@ func (c *compiler) assignment(a *cql.Assignment, w *Write) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := c.checkGiven(w, col, a.Column); err != nil {
+		return err
+	}
 	cell := Cell{Column: col}
 	switch {
 	case col.Type.Kind == types.Counter:
@@ -545,6 +551,11 @@ func (c *compiler) deleteTarget(t *cql.DeleteTarget, w *Write) error {
 	col, err := c.notKey(t.Column, "DELETE")
 	if err != nil {
 		return err
+	}
+	if w.Timestamp == nil { // A DELETE has no USING UPSERT. With a timestamp, it copies one that was made elsewhere.
+		if err := c.checkGiven(w, col, t.Column); err != nil {
+			return err
+		}
 	}
 	cell := Cell{Column: col, Op: CellDelete}
 	switch {
