@@ -10,6 +10,7 @@ import (
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql"
+	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -157,7 +158,7 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 	}
 	p.Text, p.Rules = text, st.Client.Rules(st.Settings).Over(st.Catalog, p.Tables...)
 	p.Hash = p.HashIn(st.Keyspace)
-	return p, nil
+	return ddl.CheckingRows(p, st.names(), st.Keyspace)
 }
 
 func (st *Statement) asSQL() (*plan.Plan, error) {

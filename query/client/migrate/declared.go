@@ -2,12 +2,14 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -84,6 +86,22 @@ func (m *migration) addedDefinition(t *cells.Table, c cells.Column, intoSQL bool
 		c.Declared.Default = ""
 	}
 	return m.definition(t, c, intoSQL)
+}
+
+// addColumn adds a column of the source to the target. If that has rows, the column cannot be NOT NULL yet.
+func (m *migration) addColumn(ctx context.Context, t *cells.Table, c cells.Column, intoSQL bool) error {
+	alter := "ALTER TABLE " + t.String() + " ADD "
+	_, err := m.to.Exec(ctx, alter+m.addedDefinition(t, c, intoSQL))
+	if refusal, ok := errors.AsType[*wire.Error](err); !ok || refusal.Code != wire.CodeInvalid || c.Declared.Checks == "" {
+		return err
+	}
+	checks := c.Declared.Checks
+	c.Declared.Checks = ""
+	if _, err = m.to.Exec(ctx, alter+m.addedDefinition(t, c, intoSQL)); err == nil {
+		m.note("%s: the column %s was added without its constraint %s: after the import, set it with ALTER TABLE … "+
+			"SET NOT NULL or ADD CHECK", t, c.Name, checks)
+	}
+	return err
 }
 
 // noteAbsentSQL reports the foreign keys, conditions, generated columns and views of a schema that the target lacks.

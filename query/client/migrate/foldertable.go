@@ -46,7 +46,7 @@ func (m *migration) makeFromFiles(ctx context.Context, s *snapshot) error {
 		m.note("%s.%s: skipped, because its schema.cql has only comments, as for the view behind a ScyllaDB index",
 			s.keyspace, s.table)
 	}
-	for _, cql := range statements {
+	for _, cql := range inCreationOrder(statements) {
 		kind := ""
 		if words := creation.FindStringSubmatch(cql); words != nil {
 			kind = strings.ToUpper(words[1])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -410,11 +411,10 @@ func (m *migration) fit(ctx context.Context, source, there *cells.Table, intoSQL
 			}
 			continue
 		}
-		definition := m.addedDefinition(source, c, intoSQL)
 		if i < len(source.Key(true)) {
 			return fmt.Errorf("%s already exists with a different primary key", source)
 		}
-		if _, err := m.to.Exec(ctx, "ALTER TABLE "+source.String()+" ADD "+definition); err != nil {
+		if err := m.addColumn(ctx, source, c, intoSQL); err != nil {
 			return fmt.Errorf("%s: %w", source, err)
 		}
 	}
@@ -445,6 +445,8 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 	if err != nil {
 		return err
 	}
+	var statements []string
+	names := map[string]string{}
 	for _, r := range rows {
 		table, name, options := string(r[0]), string(r[1]), readMap(r[3])
 		if !m.o.wants(k.name, table) {
@@ -463,14 +465,49 @@ func (m *migration) makeIndexes(ctx context.Context, k *keyspace) error {
 		} else if cql = "CREATE CUSTOM " + cql + " USING " + types.QuoteString(class); len(options) > 0 {
 			cql += " WITH OPTIONS = " + literal(options)
 		}
+		statements, names[cql] = append(statements, cql), fmt.Sprintf("%s.%s: the index %s", k.name, table, name)
+	}
+	for _, cql := range inCreationOrder(statements) {
 		if _, err := m.to.Exec(ctx, cql); err != nil {
 			if session.Passing(err) {
 				return err
 			}
-			m.note("%s.%s: the index %s was not created: %v", k.name, table, name, err)
+			m.note("%s was not created: %v", names[cql], err)
 		}
 	}
 	return nil
+}
+
+// inCreationOrder moves the indexes that compare text exactly behind all other statements. An index with text options
+// is refused after one of those on its column.
+func inCreationOrder(statements []string) []string {
+	var first, last []string
+	for _, cql := range statements {
+		if isExactIndex(cql) {
+			last = append(last, cql)
+		} else {
+			first = append(first, cql)
+		}
+	}
+	return append(first, last...)
+}
+
+func isExactIndex(cql string) bool {
+	parsed, err := syntax.Parse(cql)
+	if err != nil {
+		return false
+	}
+	create, ok := parsed.Statement.(*syntax.CreateIndex)
+	if !ok {
+		return false
+	}
+	x := schema.Index{Using: create.Using, Options: map[string]string{}}
+	for _, p := range create.Options {
+		for _, pair := range p.Map {
+			x.Options[pair.Key] = pair.Value
+		}
+	}
+	return !x.Analyses()
 }
 
 // noteAbsent says what is not brought.

@@ -23,6 +23,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
@@ -90,7 +91,8 @@ var ErrNeedsDraft = errors.New("this statement must run in a transaction's draft
 type Statement struct {
 	*syntax.DDL
 	source, keyspace string
-	into             *sql.Into // see TableAs
+	into             *sql.Into       // see TableAs
+	adds             *cql.AlterTable // see CheckingRows
 }
 
 // Prepare makes the plan of a parsed statement. Its Tables only name what the statement is about, for the audit log.
@@ -212,6 +214,9 @@ func (s *script) build() error {
 	if s.NoEffect != "" {
 		s.remark("%s", s.NoEffect)
 		return s.eachName(s.requireRelation)
+	}
+	if s.adds != nil {
+		return s.addRequired()
 	}
 	switch drop := (dropper{s, s.Cascade}); s.Kind {
 	case "CREATE DATABASE":
