@@ -95,6 +95,11 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 			"--counters overwrites them with the files' values; use it after an interrupted import", t)
 		return nil
 	}
+	if t.HasLists() && len(rows) > 0 {
+		if err := m.checkLists(ctx, t, s); err != nil {
+			return fmt.Errorf("%s: %w", t, err)
+		}
+	}
 	m.summary.Tables++
 	w := &fileWriter{m: m, t: t, wasEmpty: len(rows) == 0}
 	if err := w.writeAll(ctx, files); err != nil {
