@@ -22,6 +22,7 @@ import (
 //	text whose index analyses it               =, <>, IN and LIKE go by the index, as in CQL
 //	text with a SASI index                     LIKE refuses what is a wildcard only to SQL
 //	uuid, inet, float key, decimal partition   fails at a row for which CQL and SQL differ
+//	duration                                   likewise, where 1d meets 24h
 //	float                                      a literal is a float, where a schema's table compares doubles
 //
 // Invariants:
@@ -68,6 +69,8 @@ func (c tableColumn) differsInCQL(op string) bool {
 		return c.Kind < schema.Static
 	case types.Decimal:
 		return c.Kind == schema.PartitionKey && op == "="
+	case types.Duration:
+		return op == "=" || op == "<>"
 	}
 	return false
 }
@@ -155,17 +158,21 @@ func (b *binder) typeLiteral(c tableColumn, column, literal **eval.Expr) {
 
 // unlessCQLDiffers returns a comparison that fails at a row for which CQL has the other result. args[at] is the column.
 func (b *binder) unlessCQLDiffers(c tableColumn, op string, args []*eval.Expr, at int) *eval.Expr {
+	cast := c.Type.String()
+	if c.Type.Kind == types.Duration {
+		cast = "interval"
+	}
 	if !args[at].Type.Equal(c.Type) { // CQL has no such comparison, or SQL has CQL's order for it
 		return eval.Compare(op, args[0], args[1])
 	}
 	order := c.Type.Compare
-	if c.Type.Kind == types.Decimal {
+	if c.Type.Kind == types.Decimal || c.Type.Kind == types.Duration {
 		order = bytes.Compare
 	}
 	return eval.CompareBothWays(op, args[0], args[1], order, func(values []*eval.Vector, i int) {
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s %s %s has another result in CQL than in SQL, and column %s belongs to a "+
 			"keyspace's table: write %[4]s::%s for SQL's result, or a query that CQL answers for Cassandra's",
-			values[0].Text(i), op, values[1].Text(i), c.Name, c.Type)
+			values[0].Text(i), op, values[1].Text(i), c.Name, cast)
 	})
 }
 

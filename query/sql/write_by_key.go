@@ -58,6 +58,8 @@ func (b *writeBinder) byKey() bool {
 			s.Values = append(s.Values, b.keyValue(b.exactTime(x, v.column), v.op, v.column))
 		} else if exact {
 			s.Values = append(s.Values, b.keyOrNull(x, v, &where[v.relation]))
+		} else if !b.t.SQL && isRange(v.op) && eval.ClassOf(v.column.Type) == eval.Floats {
+			s.Values = append(s.Values, b.convert(x, v.column.Type)) // as in CQL, -0 comes before 0
 		} else {
 			s.Values = append(s.Values, b.keyValue(x, v.op, v.column))
 		}

@@ -170,7 +170,7 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 	if !like.Statics {
 		st.Values = append(st.Values, like.ClusteringPrefix()...)
 	}
-	st.CQL = "SELECT " + r.fields + " FROM " + r.t.String() + whereEqual(r.t.Columns[:len(st.Values)])
+	st.CQL = "SELECT " + r.fields + " FROM " + r.t.String() + r.t.whereEqual(r.t.Columns[:len(st.Values)])
 	short := len(st.Values) < len(r.t.Key(true))
 	if like.Statics || short {
 		st.CQL += " LIMIT 1"
@@ -203,15 +203,19 @@ func (r *Reader) Again(ctx context.Context, like *Row) (*Row, error) {
 }
 
 // where names a row, or a partition.
-func (t *Table) where(row bool) string { return whereEqual(t.Key(row)) }
+func (t *Table) where(row bool) string { return t.whereEqual(t.Key(row)) }
 
 // whereOf names a row or its statics. With COMPACT STORAGE, a row's key may be a prefix of the primary key.
-func (t *Table) whereOf(at *Row) string { return whereEqual(t.Columns[:len(at.keys(nil))]) }
+func (t *Table) whereOf(at *Row) string { return t.whereEqual(t.Columns[:len(at.keys(nil))]) }
 
-func whereEqual(columns []Column) string {
+func (t *Table) whereEqual(columns []Column) string {
 	var all []string
 	for _, c := range columns {
-		all = append(all, types.QuoteName(c.Name)+" = ?")
+		value := "?"
+		if t.strict && c.Kind == PartitionKey && c.Type.Kind == types.Decimal { // a plain = would take 1.0 for 1.00
+			value = "blobAsDecimal(?)"
+		}
+		all = append(all, types.QuoteName(c.Name)+" = "+value)
 	}
 	return " WHERE " + strings.Join(all, " AND ")
 }

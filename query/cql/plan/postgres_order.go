@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
@@ -24,7 +25,7 @@ func (c *compiler) leaveToSQL(list []*Relation, order []cql.Ordering) error {
 		"use the language sql, without the clauses that only CQL has"
 	for _, r := range list {
 		for _, col := range r.Columns {
-			if r.plain() && r.text.Position().Line > 0 && r.differsInPostgres(col) {
+			if r.plain() && r.text.Position().Line > 0 && r.differsInPostgres(c.table, col) {
 				return refuse(dberr.UnsupportedRestriction, r.text, message, c.table.FullName(), col.Name)
 			}
 		}
@@ -42,7 +43,7 @@ func hasPostgresOrder(col *schema.Column) bool {
 	return kindOf(col.Type, types.UUID, types.Inet) || col.IsEnum() || col.Collation() != ""
 }
 
-func (r *Relation) differsInPostgres(col *schema.Column) bool {
+func (r *Relation) differsInPostgres(t *schema.Table, col *schema.Column) bool {
 	if r.Op >= cql.Less && r.Op <= cql.GreaterEq && hasPostgresOrder(col) {
 		return true
 	}
@@ -51,14 +52,22 @@ func (r *Relation) differsInPostgres(col *schema.Column) bool {
 		return false
 	}
 	return slices.ContainsFunc(append([]cql.Expr{written.Value}, written.Values...), func(e cql.Expr) bool {
-		number, ok := e.(*cql.Constant)
+		number, isLiteral := e.(*cql.Constant)
 		switch {
-		case !ok:
+		case e == nil:
 			return false
-		case col.Type.Kind == types.Float: // PostgreSQL compares a real with a literal as a double
+		case col.Type.Kind == types.Float && isLiteral: // PostgreSQL compares a real with a literal as a double
 			f, err := strconv.ParseFloat(number.Text, 64)
 			return err == nil && !math.IsNaN(f) && float64(float32(f)) != f
+		case col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey: // 1.0 and 1.00 have different tokens
+			return isLiteral || !t.IsCounter() && !isDecimalBytes(e) // SQL, too, writes to a counter by its key's bytes
 		}
-		return col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey // 1.0 and 1.00 have different tokens
+		return col.Type.Contains(types.Duration) // PostgreSQL takes 1 day for 24 hours
 	})
+}
+
+// isDecimalBytes reports a call of blobAsDecimal, by which import and verify name one stored form of a number.
+func isDecimalBytes(e cql.Expr) bool {
+	call, ok := e.(*cql.Call)
+	return ok && strings.ReplaceAll(call.Name.Name, "_", "") == "blobasdecimal"
 }

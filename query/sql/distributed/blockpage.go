@@ -54,6 +54,9 @@ func (s *scan) cachedPage(ctx context.Context, t *task) (page, rowOrigin) {
 			return page{}, why
 		}
 	}
+	if s.mayHaveEmptyKeys(ctx, b) {
+		return page{}, notCacheable
+	}
 	read.complete(b.Rows)
 	s.origins.add(read[:])
 	rows := func(sieves []eval.Sieve) operators.Node { return b.rowsFor(s, sieves) }

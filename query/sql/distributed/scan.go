@@ -86,11 +86,13 @@ type scan struct {
 	keys  *keyfilter.Filter // of the series that can meet the scan's conditions; nil: all can
 	join  *join             // that its tasks go through; or nil
 
+	metIfEmpty []sql.Selector // see refuseEmptyKeys
+
 	cutoff operators.Cutoff // of the tasks that run here
 }
 
 func (q *query) newScan(node *sql.Scan, need eval.Set, where sql.Restriction) *scan {
-	s := &scan{query: q, scans: q.scans, node: node, reads: node.Reads(need)}
+	s := &scan{query: q, scans: q.scans, node: node, reads: node.Reads(need), metIfEmpty: node.KeysMetIfEmpty()}
 	if !where.ByToken && q.locked[node.Number] != nil { // Tasks by token may run while rows are being locked.
 		s.scans = q.locked[node.Number].scans
 	}
@@ -615,7 +617,9 @@ func (s *scan) execute(ctx context.Context, x *exec.Executor, p *plan.Plan, para
 		t.pace.Pause()
 		defer t.pace.Resume()
 	}
-	return eval.Must(x.Run(ctx, p, params)) // CQL's warnings about pages don't apply to SQL
+	res := eval.Must(x.Run(ctx, p, params)) // CQL's warnings about pages don't apply to SQL
+	s.refuseEmptyKeys(p, res)
+	return res
 }
 
 func (s *scan) typesOf(p *plan.Plan) []*types.Type {
