@@ -235,6 +235,7 @@ func (c *Connection) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error
 // placeStatement tells the transaction where the next statement is in it.
 func (c *Connection) placeStatement() {
 	c.data.Block, c.data.Alone, c.data.Last = c.block.explicit, c.Last && !c.Script, c.Last
+	c.data.piped = !c.Last && !c.Script
 }
 
 // Start takes a statement's table locks, and checks that the transaction allows the statement. It returns the plan to

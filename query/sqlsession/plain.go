@@ -35,10 +35,15 @@ func tableReads(p *plan.Plan) []sql.TableRead {
 	return nil
 }
 
-// admitReads records or refuses the reads of plain tables by a statement in a transaction block. It returns the table
-// that an UPDATE or DELETE scans for its own rows, or nil. That scan counts only for later statements.
+// NoteFlush says that the client has asked for the results so far, on which its further writes may depend.
+func (t *Transaction) NoteFlush() { t.flushed = t.flushed || t.buffer != nil }
+
+// admitReads records or refuses the reads of plain tables by a statement in a transaction block, or by a query in a
+// pipeline. It returns the table that an UPDATE or DELETE scans for its own rows, or nil. That scan counts only for later
+// statements.
 func (t *Transaction) admitReads(e Engine, s *Session, p *plan.Plan, st *transaction.Statement) (searched *schema.Table, _ error) {
-	if !st.Block || !slices.ContainsFunc(p.Tables, lacksSnapshots) {
+	st.Informed = t.flushed && t.buffer != nil && slices.ContainsFunc(st.Writes, t.buffer.Queried)
+	if !st.Block && (!t.piped || st.Writes != nil) || !slices.ContainsFunc(p.Tables, lacksSnapshots) {
 		return nil, nil
 	}
 	for _, read := range tableReads(p) {
@@ -49,7 +54,7 @@ func (t *Transaction) admitReads(e Engine, s *Session, p *plan.Plan, st *transac
 		if !lacksSnapshots(read.Table) || t.openBuffer(e).Schema.IsPrivate(table) {
 			continue
 		}
-		if st.Repeatable && !st.Serializable && !read.FindsRows && s.Settings.Value(settings.ReadOnly) != "on" {
+		if st.Block && st.Repeatable && !st.Serializable && !read.FindsRows && s.Settings.Value(settings.ReadOnly) != "on" {
 			return nil, wire.Errorf(wire.CodeInvalid, "%s is not a transactional table, so it has no snapshot for REPEATABLE "+
 				"READ: use READ COMMITTED, or set the table's transactional_mode", read.Table.FullName(),
 			).WithState(sqlstate.FeatureNotSupported)

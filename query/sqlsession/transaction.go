@@ -38,6 +38,9 @@ type Transaction struct {
 	Block bool // BEGIN has run
 	Alone bool // no statement follows the next one before the transaction ends, and that is no part of a query string
 	Last  bool // likewise, but the statement may be the last of a query string
+	piped bool // the statement is no part of a query string, and others may follow it before Sync
+
+	flushed bool // the client has asked for the results of queries before the transaction's end
 
 	warning string // of the commit; it outlasts the transaction, until the client has it
 
@@ -284,7 +287,8 @@ func writtenBySQL(p *plan.Plan) *schema.Table {
 // DependsOnAlone reports whether Transaction.Alone matters to a statement.
 func DependsOnAlone(p *plan.Plan) bool {
 	body, isSQL := p.Body.(*sql.Statement)
-	return isSQL && body.Locks || exec.AgainOf(p) != exec.AgainReads || WrittenBy(p) != nil
+	return isSQL && body.Locks || exec.AgainOf(p) != exec.AgainReads || WrittenBy(p) != nil ||
+		slices.ContainsFunc(p.Tables, lacksSnapshots)
 }
 
 func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Statement {
@@ -332,10 +336,10 @@ func (t *Transaction) needsBuffer(planned *plan.Plan, st *transaction.Statement)
 		return true
 	case !slices.ContainsFunc(planned.Tables, func(t *schema.Table) bool { return !t.Virtual }):
 		return false
-	case st.Repeatable, st.Locks, t.buffer != nil && t.buffer.Pending():
+	case st.Repeatable, st.Locks, st.Watches != nil, st.Informed, t.buffer != nil && t.buffer.Pending():
 		return true
 	case st.Block:
-		return st.Writes != nil || st.Watches != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
+		return st.Writes != nil || slices.ContainsFunc(planned.Tables, (*schema.Table).Transactional)
 	}
 	return st.Writes != nil && !t.standsAlone() || slices.ContainsFunc(st.Writes, (*schema.Table).Transactional)
 }
@@ -370,7 +374,7 @@ func (t *Transaction) runOnRows(ctx context.Context, e Engine, s *Session, plann
 	switch {
 	case !t.needsBuffer(planned, &st):
 		return e.RunBody(ctx, s, planned, p)
-	case hasTimestamp(planned) && t.standsAlone() && !st.Serializable: // the buffer would replace the timestamp
+	case hasTimestamp(planned) && t.standsAlone() && !st.Serializable && !st.Informed: // the buffer would replace the timestamp
 		return t.runOutside(ctx, e, s, planned, p)
 	case st.Writes != nil && !st.Block && t.buffer == nil && t.Alone && !hasTimestamp(planned):
 		return s.runAlone(ctx, e, planned, p)

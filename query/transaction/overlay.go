@@ -22,9 +22,10 @@ import (
 type Statement struct {
 	Writes       []*schema.Table
 	Reads        []*schema.Table // whose rows it looks at
-	Watches      []row.StorageID // the plain tables that it reads by key, in a transaction block
+	Watches      []row.StorageID // the plain tables that it reads by key, in a transaction block or a pipeline
 	Level        consistency.Level
 	Block        bool // it is between BEGIN and COMMIT
+	Informed     bool // it writes a plain table of which the client has read rows in the same pipeline, and has seen them
 	Alone        bool // it is the whole transaction
 	Direct       bool // it is alone, and atomic without a buffer
 	Repeated     bool // the client has its result from an earlier attempt

@@ -63,6 +63,14 @@ func (b *Buffer) NoteScan(t *schema.Table) {
 	q.table(t).giveUp()
 }
 
+// Queried reports whether the client has read a plain table.
+func (b *Buffer) Queried(t *schema.Table) bool {
+	q := &b.queries
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.tables[t.Storage] != nil
+}
+
 // note records a stored page, of which it keeps a copy.
 func (q *plainQueries) note(r *coordinator.ReadRequest, page []byte) error {
 	q.mu.Lock()
@@ -129,7 +137,7 @@ func (v *Overlay) watches(t *schema.Table) bool { return slices.Contains(v.s.Wat
 // add buffers the writes of one request, all or none.
 func (v *Overlay) add(writes []coordinator.Write) error {
 	for i := range writes {
-		if t := writes[i].Table; !t.Transactional() {
+		if t := writes[i].Table; !t.Transactional() && (v.s.Block || v.s.Informed) {
 			if err := v.b.queries.pin(t); err != nil {
 				return err
 			}

@@ -280,8 +280,9 @@ func (c *conn) serve() error {
 	}
 }
 
-// lookAhead sets c.state.Last. For the Execute of a write, a schema change or FOR UPDATE outside a transaction block, it reads the next
-// message: if that is Sync, the statement is a transaction of its own, which the node can repeat before it answers.
+// lookAhead sets c.state.Last. For the Execute of a write, a schema change, FOR UPDATE or a query of a plain table outside a
+// transaction block, it reads the next message: if that is Sync, the statement is a transaction of its own, which the node
+// can repeat before it answers.
 func (c *conn) lookAhead(m pgproto3.FrontendMessage) (same, next pgproto3.FrontendMessage, err error) {
 	_, c.state.Last = m.(*pgproto3.Query)
 	execute, ok := m.(*pgproto3.Execute)

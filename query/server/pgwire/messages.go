@@ -30,6 +30,7 @@ func (c *conn) answer(ctx context.Context, m pgproto3.FrontendMessage) error {
 	case *pgproto3.Sync:
 		return c.state.Finish(ctx)
 	case *pgproto3.Flush:
+		c.state.Session().Transaction.NoteFlush()
 	case *pgproto3.CopyData, *pgproto3.CopyDone, *pgproto3.CopyFail: // what is left of a COPY that has failed
 	case *pgproto3.Parse:
 		return c.handleParse(ctx, m)
