@@ -145,8 +145,10 @@ func (s *script) setLocale(keyspace, option, locale string) error {
 	recorded := ""
 	if name := strings.ToLower(locale); name == "c" || name == "posix" {
 		recorded = "C"
-	} else if option != "lc_ctype" && !strings.HasPrefix(name, "c.") {
-		s.notice("the locale %s is ignored: text is ordered by code points", locale)
+	} else if name != "c.utf8" && name != "c.utf-8" {
+		return s.errorf(sqlstate.FeatureNotSupported, "%s %s is not supported, because a database orders text by code points: "+
+			"leave it out or write 'C.UTF-8', and give the columns that need a language's order a collation, such as "+
+			`COLLATE "en-US-x-icu"`, strings.ToUpper(option), locale)
 	}
 	var changes []schema.Property
 	for _, name := range []string{"lc_collate", "lc_ctype"} {
