@@ -538,7 +538,7 @@ func derivedName(name string, from, to *schema.Table) string {
 func (r *request) createIndex(index *schema.Index, from, to *schema.Table) string {
 	x := *index
 	if x.Name = derivedName(x.Name, from, to); x.Shape != nil { // it has the ids of the backup's columns
-		to = underName(from, to.Keyspace, to.Name)
+		to, x.Shape = underName(from, to.Keyspace, to.Name), r.redeclaredShape(x.Shape, from)
 	}
 	return unlessThere("INDEX", r.inCopy(from, x.Create(to)))
 }

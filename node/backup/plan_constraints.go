@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -73,7 +74,7 @@ func (p *planner) addConstraints() {
 	for _, from := range p.newTables() {
 		to := p.targets[from]
 		live, _ := p.catalog.Table(to.keyspace, to.name)
-		for _, statement := range lackedBy(live, from).AddConstraints() {
+		for _, statement := range p.redeclared(lackedBy(live, from), from).AddConstraints() {
 			p.addConstraint(list, to, p.inCopy(from, statement))
 		}
 		for _, f := range from.Constraints.ForeignKeys {
@@ -166,7 +167,41 @@ func mayBecomeStricter(x *schema.Index, t *schema.Table) bool {
 func (r *request) createByForm(x *schema.Index, from, to *schema.Table) string {
 	end := ";"
 	if x.Shape != nil && x.Shape.Where != nil {
-		end = " WHERE (" + r.inCopy(from, x.Shape.Where.SQL(from)) + ");"
+		end = " WHERE (" + r.inCopy(from, r.redeclaredShape(x.Shape, from).Where.SQL(from)) + ");"
 	}
 	return strings.TrimSuffix(r.createIndex(x, from, to), end) + " WITH (by_value = false)" + end
+}
+
+// redeclare returns an expression of a table of the backup in a form that has the same meaning in a statement. One that
+// can't be bound stays as it is, and its statement then fails.
+func (r *request) redeclare(e schema.Expression, from *schema.Table, as *schema.Column) schema.Expression {
+	if text, err := sql.WithoutHexStrings(r.backup, from, e.SQL(from), as); err == nil && text != e.SQL(from) {
+		return schema.Expression{Parts: []string{text}}
+	}
+	return e
+}
+
+// redeclared applies redeclare to the constraints of t, which is a result of lackedBy.
+func (r *request) redeclared(t, from *schema.Table) *schema.Table {
+	for i, k := range t.Constraints.Checks {
+		t.Constraints.Checks[i] = new(*k)
+		t.Constraints.Checks[i].Condition = r.redeclare(k.Condition, from, nil)
+	}
+	for i, g := range t.Constraints.Generated {
+		t.Constraints.Generated[i] = &schema.Generated{Column: g.Column, Value: r.redeclare(g.Value, from, from.ColumnAt(g.Column))}
+	}
+	return t
+}
+
+// redeclaredShape applies redeclare to a copy of an index's shape.
+func (r *request) redeclaredShape(shape *schema.Shape, from *schema.Table) *schema.Shape {
+	s := *shape
+	s.Terms = slices.Clone(s.Terms)
+	for i := range s.Terms {
+		s.Terms[i].Value = r.redeclare(s.Terms[i].Value, from, nil)
+	}
+	if s.Where != nil {
+		s.Where = new(r.redeclare(*s.Where, from, nil))
+	}
+	return &s
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -93,13 +94,37 @@ func bindFormula(s *plan.Schema, t *schema.Table, text string, as *schema.Column
 	f.Objects = b.plan.Objects
 	for _, l := range b.literals {
 		if l.Relative || l.Type != nil && isInstant(l.Type) && s.Settings.Zone() != time.UTC ||
-			l.IsBytes() && dialect.OfSession(s.Settings).Has(dialect.PostgresInput) {
+			l.IsBytes() && RulesFor(s, t).Has(dialect.PostgresInput) {
 			f.Literals = append(f.Literals, *l)
 		}
 	}
 	slices.SortFunc(f.Literals, func(a, b Literal) int { return a.At - b.At })
 	f.Literals = slices.CompactFunc(f.Literals, func(a, b Literal) bool { return a.At == b.At })
 	return f, nil
+}
+
+// WithoutHexStrings returns the text of a table's stored expression in a form that a statement can declare again. A string
+// of bytes such as '0x41' is hexadecimal in a stored text, and not in a statement on a database's table.
+func WithoutHexStrings(catalog *schema.Catalog, t *schema.Table, text string, as *schema.Column) (_ string, err error) {
+	if !strings.Contains(strings.ToLower(text), "0x") {
+		return text, nil
+	}
+	names := &plan.Schema{Catalog: catalog}
+	f, err := BindFormula(names, t, text, as)
+	if err != nil {
+		return "", err
+	}
+	defer eval.Catch(&err)
+	for _, l := range slices.Backward(f.Literals) {
+		if e, bad := syntax.ParseExpr(text[l.At:l.End]); l.IsBytes() && bad == nil {
+			value := eval.Constant(l.Type, eval.Input{Zone: time.UTC}.Parse(l.Type, e.Text).Value(0))
+			x := &eval.Run{Ctx: context.Background(), Pool: formulaMemory}
+			written := x.Scalar(newBinder("", ForFormulas(names), t.Keyspace).convert(value, types.VarcharType)).S[0]
+			x.Close()
+			text = text[:l.At] + types.QuoteString(written) + text[l.End:]
+		}
+	}
+	return text, nil
 }
 
 // formulaMemory has no limit for operators, because a formula has none. Its values are charged to the request.

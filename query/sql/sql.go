@@ -157,6 +157,22 @@ func newBinder(text string, s *plan.Schema, keyspace string) *binder {
 
 // Prepare plans a parsed text. hints are the types of markers that the client knows. Errors are *wire.Error.
 func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type) (*plan.Plan, error) {
+	return prepare(text, parsed, s, keyspace, hints, dialect.OfSession(s.Settings))
+}
+
+// PrepareFor is Prepare for a query without tables, whose values are meant for a table.
+func PrepareFor(t *schema.Table, text string, parsed *syntax.Statement, s *plan.Schema, keyspace string) (*plan.Plan, error) {
+	return prepare(text, parsed, s, keyspace, nil, RulesFor(s, t))
+}
+
+// RulesFor returns the rules of a session's SQL on a table, which need not exist yet.
+func RulesFor(s *plan.Schema, t *schema.Table) dialect.Rules {
+	return dialect.OfSession(s.Settings).In(s.Catalog.Keyspaces[t.Keyspace])
+}
+
+func prepare(
+	text string, parsed *syntax.Statement, s *plan.Schema, keyspace string, hints []*types.Type, first dialect.Rules,
+) (*plan.Plan, error) {
 	bind := func(rules dialect.Rules) (*binder, error) {
 		b := newBinder(text, s, keyspace)
 		b.follow(rules)
@@ -167,7 +183,7 @@ func Prepare(text string, parsed *syntax.Statement, s *plan.Schema, keyspace str
 	}
 	// Only binding finds the tables. If their rules differ from the session's in a way that mattered, it is repeated.
 	mark := s.Memory.Used()
-	b, err := bind(dialect.OfSession(s.Settings))
+	b, err := bind(first)
 	if rules := b.rulesOfTables(); parsed.View != nil || (rules^b.plan.Rules)&b.tested == 0 {
 		b.plan.Rules = rules
 	} else {

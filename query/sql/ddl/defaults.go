@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -72,13 +73,13 @@ func (d columnDefault) term(e *syntax.Expr, id *syntax.Identity) (term string, e
 	}
 	switch {
 	case isConstant(e) && (d.column.Type.HasMicros() || holdsIntervals(d.column.Type)): // CQL's literal would differ
-		if term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)) + "::text"); term != "null" {
+		if term, err = d.script.literalOf(d.table, d.cast(e, castNameOf(d.column))+"::text"); term != "null" {
 			term = schema.SQLTerm(term + "::" + castNameOf(d.column))
 		}
-	case e.Kind == syntax.String && d.column.Type.IsAddress() && !dialect.OfSession(d.script.schema.Settings).Has(dialect.PostgresInput):
-		term = types.QuoteString(e.Text) // this session's cast has CQL's meaning
+	case e.Kind == syntax.String && d.column.Type.IsAddress() && !sql.RulesFor(d.script.schema, d.table).Has(dialect.PostgresInput):
+		term = types.QuoteString(e.Text) // this table's cast has CQL's meaning
 	case isConstant(e):
-		term, err = d.script.literalOf(d.cast(e, castNameOf(d.column)))
+		term, err = d.script.literalOf(d.table, d.cast(e, castNameOf(d.column)))
 	case sql.SequenceIn(e) != "":
 		term, err = d.sequenceTerm(e)
 	default:
@@ -109,7 +110,7 @@ func (d columnDefault) expressionTerm(e *syntax.Expr) (string, error) {
 	}
 	f, err := s.bindFormula(&schema.Table{Keyspace: t.Keyspace, Name: t.Name}, text, d.column) // it must not read a column
 	if err == nil && d.stored == "" {                                                          // a default's times are read for each row
-		text, err = s.fixLiterals(text, slices.DeleteFunc(f.Literals, func(l sql.Literal) bool { return !l.IsBytes() }))
+		text, err = s.fixLiterals(t, text, slices.DeleteFunc(f.Literals, func(l sql.Literal) bool { return !l.IsBytes() }))
 	}
 	return schema.SQLTerm(text), err
 }
@@ -119,16 +120,26 @@ func (d columnDefault) text(e *syntax.Expr) string {
 }
 
 func (d columnDefault) cast(e *syntax.Expr, typeName string) string {
-	if typeName == "blob" && dialect.OfSession(d.script.schema.Settings).Has(dialect.PostgresInput) { // a cast to blob reads CQL's 0x
+	if typeName == "blob" && sql.RulesFor(d.script.schema, d.table).Has(dialect.PostgresInput) { // a cast to blob reads CQL's 0x
 		typeName = "bytea"
 	}
 	return "CAST((" + d.text(e) + ") AS " + typeName + ")"
 }
 
-// literalOf evaluates a constant expression, and returns its value as a CQL literal.
-func (s *script) literalOf(expression string) (string, error) {
+// literalOf evaluates a constant expression by the rules of a table, and returns its value as a CQL literal.
+func (s *script) literalOf(t *schema.Table, expression string) (string, error) {
+	defer s.rows.memory.ReleaseTo(s.rows.memory.Used())
+	text := "SELECT " + expression
+	parsed, bad := syntax.Parse(text)
+	if bad != nil {
+		return "", s.placed(wire.From(wire.CodeSyntax, bad))
+	}
+	p, err := sql.PrepareFor(t, text, parsed, s.engine.Schema(), s.keyspace)
+	if err != nil {
+		return "", s.placed(err)
+	}
 	term := "null"
-	err := s.rows.eachRow("SELECT "+expression, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
+	err = s.rows.eachRowOf(s.ctx, p, s.params.Level, func(columns []plan.ColumnSpec, row [][]byte) error {
 		if row[0] != nil {
 			term = string(eval.Stored(columns[0].Type).AppendLiteral(nil, row[0]))
 		}
@@ -172,7 +183,7 @@ func (d columnDefault) volatileTerm(e *syntax.Expr) (string, error) {
 		}
 		return "uuid()", nil
 	case (name == "+" || name == "-") && kind == types.Timestamp && len(e.Args) == 2 && isNow(e.Args[0]) && isConstant(e.Args[1]):
-		offset, err := d.script.literalOf(d.cast(e.Args[1], "interval"))
+		offset, err := d.script.literalOf(d.table, d.cast(e.Args[1], "interval"))
 		return clocks[kind] + " " + name + " " + offset, err
 	}
 	return "", nil

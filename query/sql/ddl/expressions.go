@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -44,6 +45,11 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 	}
 	f, err := s.bindFormula(t, stored.SQL(t), as)
 	if err == nil && f.Literals != nil {
+		i := slices.IndexFunc(f.Literals, sql.Literal.IsBytes)
+		if i >= 0 && !dialect.OfSession(s.schema.Settings).Has(dialect.PostgresInput) { // DESCRIBE may have printed it
+			return stored, s.errorf("42P08", "%s is ambiguous: a database takes it for characters, but in the expressions "+
+				`that earlier releases stored it is hexadecimal. Write the bytes as '\x…'`, stored.SQL(t)[f.Literals[i].At:f.Literals[i].End])
+		}
 		if stored, err = x.withFixedLiterals(stored.SQL(t), f.Literals); err == nil {
 			f, err = s.bindFormula(t, stored.SQL(t), as)
 		}
@@ -56,10 +62,10 @@ func (x expressions) store(e *syntax.Expr, as *schema.Column, immutable bool) (s
 }
 
 // fixLiterals writes some literals as this session reads them now, so that they mean the same to all writers.
-func (s *script) fixLiterals(text string, literals []sql.Literal) (string, error) {
+func (s *script) fixLiterals(t *schema.Table, text string, literals []sql.Literal) (string, error) {
 	for _, l := range slices.Backward(literals) {
 		typeName := strings.Replace(eval.TypeName(l.Type), "blob", "bytea", 1) // a cast to blob reads CQL's 0x
-		fixed, err := s.literalOf("CAST(" + text[l.At:l.End] + " AS " + typeName + ")::text")
+		fixed, err := s.literalOf(t, "CAST("+text[l.At:l.End]+" AS "+typeName+")::text")
 		if err != nil {
 			return "", err
 		}
@@ -71,7 +77,7 @@ func (s *script) fixLiterals(text string, literals []sql.Literal) (string, error
 // withFixedLiterals is fixLiterals for an expression over the table's columns.
 func (x expressions) withFixedLiterals(text string, literals []sql.Literal) (schema.Expression, error) {
 	s, t := x.script, x.table
-	text, err := s.fixLiterals(text, literals)
+	text, err := s.fixLiterals(t, text, literals)
 	if err != nil {
 		return schema.Expression{}, err
 	}
