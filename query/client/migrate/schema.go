@@ -366,6 +366,9 @@ func (m *migration) makeTable(ctx context.Context, t *cells.Table, intoSQL bool)
 		return fmt.Errorf("%s: reading its options: %w", t, err)
 	}
 	with = append(with, own...)
+	if !t.Transactional { // A schema or database would make it transactional.
+		with = append(with, "transactional_mode = 'off'")
+	}
 	if len(order) > 0 && !isLog {
 		with = append(with, "CLUSTERING ORDER BY ("+strings.Join(order, ", ")+")")
 	}
