@@ -56,7 +56,10 @@ func (n *instance) openSecurity() (err error) {
 			return n.cluster.ChangeSchema(ctx, ch)
 		},
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return n.security.CheckNodeNames(n.directory.Peers())
 }
 
 func (n *instance) openStore() error {
@@ -151,6 +154,7 @@ func (n *instance) openTopology() error {
 		Self: c.self, Store: n.engine, Clock: n.clock, Cluster: c, Logger: n.logger,
 		Shelf: &snapshot.Shelf{FS: n.FS, Dir: filepath.Join(n.Config.Data, "snapshots"), Store: n.engine, Logger: n.logger},
 	}
+	n.snapshots.Register(n.metrics)
 	n.topology = topology.New(topology.Options{
 		Self: c.self, Config: n.Config, Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport,
 		Peers: n.peers, Snapshots: n.snapshots, Logger: n.logger, Metrics: n.metrics, NewID: n.Host.NewID,
