@@ -69,6 +69,7 @@ func TestADatabaseComparesAsPostgreSQLInCQL(t *testing.T) {
 	c.cql("SELECT s FROM t WHERE k = 1.0 ORDER BY c LIMIT 1", "ann")
 	c.cql("SELECT s FROM t WHERE c > "+late+" ALLOW FILTERING", "Ann")
 	c.cql("SELECT count(*) FROM t WHERE r = 0.1 ALLOW FILTERING", "0")
+	c.cql("SELECT count(*) FROM t WHERE r = 0.05 + 0.05 ALLOW FILTERING", "0")
 	c.cql("DELETE FROM t WHERE k = ? AND c > "+early, ".* compares column c as PostgreSQL does.*", []byte{0, 0, 0, 2, 100})
 	c.cql("CREATE INDEX folded ON t (s) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}", "ok .* SQL does not use this index.*")
 	c.cql("SELECT k FROM t WHERE s = 'ann'", ".* not by the options of index folded.*")

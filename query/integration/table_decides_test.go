@@ -102,6 +102,27 @@ func TestAConstantHasItsTablesValue(t *testing.T) {
 	})
 }
 
+func TestNoClauseChangesAConstantOfAKeyspace(t *testing.T) {
+	c := startMatching(t, `CREATE TABLE ks.t (k int PRIMARY KEY, i int, d double, n decimal, s text, at timestamp, tm time);
+		CREATE TABLE ks.keyed (d double PRIMARY KEY); INSERT INTO ks.t (k, d, n) VALUES (1, 0.0, 2.5)`)
+	for _, test := range [][2]string{
+		{"d", "7/2"}, {"d", "0.1 + 0.2"}, {"n", "1/3"}, {"i", "CAST(2.7 AS int)"}, {"s", "CAST(1.50 AS text)"},
+		{"at", "'20240102'"}, {"tm", "'030405'"},
+	} {
+		for _, form := range []string{
+			"INSERT INTO t (k, %s) VALUES (2, %s), (3, NULL)", "INSERT INTO t (k, %s) VALUES (2, %s) RETURNING k",
+			"UPDATE t SET %s = %s WHERE k = 1 RETURNING k", "SELECT k FROM t WHERE %s = %s ORDER BY i",
+			"DELETE FROM t WHERE %s = %s",
+		} {
+			c.want(fmt.Sprintf(form, test[0], test[1]), "42P08")
+		}
+	}
+	c.want("DELETE FROM keyed WHERE d = 7/2", "42P08")
+	c.want("SELECT k::text FROM t WHERE n = 10/4.0 AND d = -0.0", "1")
+	c.script("INSERT INTO t (k, i, d, s) VALUES (2, 7/2, 7/2.0, '007'), (3, -1, 1 + 1, '')")
+	c.want("SELECT string_agg(concat_ws(',', i, d, s), ' ' ORDER BY k) FROM t WHERE k > 1", "3,3.5,007 -1,2,")
+}
+
 func TestSQLFollowsTheTableAndNotTheSession(t *testing.T) {
 	eachClient(t, func(t *testing.T, from dialect.Client, owner, c func(string) string) {
 		if !dialect.For(from, dialect.Keyspace).Has(dialect.SQLFallback) {

@@ -27,8 +27,6 @@ type Statement struct {
 	Client         dialect.Client
 	Hints          []*types.Type // the types that the client has declared for bind parameters
 	SQLDisabled    bool
-
-	ambiguous error // see decide
 }
 
 // Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.

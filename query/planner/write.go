@@ -38,16 +38,9 @@ func (st *Statement) planWrite() (*plan.Plan, error) {
 		m.ReleaseTo(mark)
 		return nil, st.syntaxError(bad, refusal)
 	}
-	if p == nil && refusal != nil && preferSQL {
-		err = st.checkConstantsAsCQL()
-	} else if p != nil {
-		err = st.ambiguous
-	}
-	if err != nil {
-		return nil, err
-	}
 	asSQL, err := st.bind(parsed)
-	if err == nil || p == nil || misreadsDate(p, err) || dialect.StrictWrites.On(p.Tables[0]) && refusesValue(err) {
+	if err == nil || p == nil || sqlstate.Of(err) == sql.AmbiguousValue || misreadsDate(p, err) ||
+		dialect.StrictWrites.On(p.Tables[0]) && refusesValue(err) {
 		return asSQL, err
 	}
 	if p.Tables[0].IsCounter() && sql.DeletesReorderedRange(parsed.Write, p.Tables[0]) { // CQL would delete other rows

@@ -19,6 +19,7 @@ func (k *block) assigned(e *syntax.Expr, c *schema.Column) *eval.Expr {
 	if k.at = e.At; syntax.IsDefault(k.source, e) {
 		return k.defaultOf(c)
 	}
+	k.checkConstant(k.written, c, e, false)
 	value, err := k.tryAssigned(e, c)
 	if err == nil {
 		return value

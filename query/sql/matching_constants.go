@@ -4,58 +4,66 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/nodedb/nodedb/query/cql/build"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/syntax"
-	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// checkConstants refuses a comparison of a keyspace's column with a constant that has another value in CQL: see plan.Term.
+// AmbiguousValue is the state of the refusal of a constant that has another value in CQL: see plan.Term.
+const AmbiguousValue = "42P08"
+
+// checkConstants is checkConstant for a call that compares a table's column.
 func (k *block) checkConstants(e *syntax.Expr) {
-	if len(e.Args) < 2 || e.Args[0].Kind != syntax.Name || len(k.within) > 0 ||
+	if len(e.Args) < 2 || e.Args[0].Kind != syntax.Name ||
 		mirrored[e.Text] == "" && e.Text != "<>" && e.Text != "IN" && e.Text != "BETWEEN" {
 		return
 	}
 	f, members := k.scope.find(e.Args[0].Path)
-	if f == nil || f.scan == nil || f.scan.Table.SQL || len(members) > 0 {
+	if f == nil || f.scan == nil || len(members) > 0 {
 		return
 	}
-	for _, a := range e.Args[1:] {
-		isDigits := a.Kind == syntax.String && f.Type.Kind == types.Date && strings.Trim(a.Text, "0123456789") == ""
-		if isDigits || a.Kind == syntax.Call && a.Has(meansOtherInCQL) {
-			k.checkConstant(f, a)
+	if c, ok := f.scan.Table.Column(f.Name); ok {
+		for _, a := range e.Args[1:] {
+			k.checkConstant(f.scan.Table, c, a, c.Kind >= schema.Static)
 		}
 	}
 }
 
-// meansOtherInCQL reports a division of integers, which CQL may do in the column's type, and log, which is ln there.
-func meansOtherInCQL(e *syntax.Expr) bool {
-	isFraction := func(e *syntax.Expr) bool { return e.Kind == syntax.Number && strings.Contains(e.Text, ".") }
-	return e.Kind == syntax.Call && (e.Text == "log" || e.Text == "/" && !e.Has(isFraction))
+// checkConstant refuses a constant for a keyspace's column if CQL gives it another value. With byValue, the forms of one
+// number, such as 2.5 and 2.50, are the same.
+func (b *binder) checkConstant(t *schema.Table, c *schema.Column, e *syntax.Expr, byValue bool) {
+	if dialect.SQLConstants.On(t) || len(b.within) > 0 || b.inSchema || !mayMeanOtherInCQL(b.source, e) {
+		return
+	}
+	term := plan.TermOf(b.textOf(e), t, c, b.schema)
+	if term.Value == nil {
+		return
+	}
+	inUTC := *b.schema // A session's time zone is its user's choice, and no difference of the languages.
+	inUTC.Settings = nil
+	inSQL := ValueOf(term, &inUTC)
+	if inSQL == nil || bytes.Equal(inSQL, term.Value) ||
+		byValue && c.Type.Compare(plan.KeyForm(c.Type, inSQL), plan.KeyForm(c.Type, term.Value)) == 0 {
+		return
+	}
+	b.at = e.At
+	eval.FailAs(AmbiguousValue, "the value %s for column %s of table %s is ambiguous: it is %s in SQL, but %s in CQL, the "+
+		"language of a keyspace. Write the value that you mean", plan.Shorten(term.Text), c.Name, t.FullName(),
+		plan.Shorten(c.Type.AppendLiteral(nil, inSQL)), plan.Shorten(c.Type.AppendLiteral(nil, term.Value)))
 }
 
-func (k *block) checkConstant(f *field, constant *syntax.Expr) {
-	written, err := cql.ParseTerm(k.textOf(constant))
-	if err != nil {
-		return
+// mayMeanOtherInCQL is false for ordinary literals, of which a statement can have thousands. CQL reads a text of digits
+// as a count of days or of parts of a second, and keeps the sign of a zero.
+func mayMeanOtherInCQL(source string, e *syntax.Expr) bool {
+	switch e.Kind {
+	case syntax.String:
+		return strings.Trim(e.Text, "0123456789") == ""
+	case syntax.Number:
+		return strings.HasPrefix(e.Text, "-") && strings.Trim(e.Text, "-0.") == ""
+	case syntax.Call, syntax.Cast:
+		return e.At < e.End && !strings.Contains(source[e.At:e.End], "::")
 	}
-	var term plan.Term
-	names := *k.schema
-	names.Decide = func(t plan.Term) []byte {
-		term = t
-		return nil
-	}
-	st := build.Select(build.NameOf(f.scan.Table), []cql.Relation{build.Is(f.Name, written)}, f.Name)
-	st.AllowFiltering = true
-	if _, err := build.Plan(st, &names, k.plan.Session); err != nil || term.Value == nil {
-		return
-	}
-	if t, inSQL := term.Column.Type, ValueOf(term, k.schema); inSQL != nil && !bytes.Equal(inSQL, term.Value) {
-		k.at = constant.At
-		eval.FailAs("42P08", "the value %s for column %s of table %s is ambiguous: it is %s in SQL, but %s in CQL, the "+
-			"language of a keyspace. Write the value that you mean", plan.Shorten(term.Text), f.Name, term.Table.FullName(),
-			plan.Shorten(t.AppendLiteral(nil, inSQL)), plan.Shorten(t.AppendLiteral(nil, term.Value)))
-	}
+	return false
 }

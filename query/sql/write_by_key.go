@@ -310,6 +310,7 @@ func (b *writeBinder) keyConditions(values *[]keyedValue) (where []cql.Relation)
 			if !b.isConstant(a) {
 				return nil
 			}
+			b.checkConstant(b.t, c, a, false)
 			*values = append(*values, keyedValue{a, c, e.Text, len(where)})
 		}
 		if e.Text == "IN" {

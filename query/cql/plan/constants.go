@@ -17,7 +17,7 @@ type Term struct {
 	Text   string
 	Table  *schema.Table
 	Column *schema.Column // that it is written to, or compared with
-	Value  []byte         // in CQL; nil if it is null, or if computing it fails
+	Value  []byte         // in CQL; only TermOf sets it
 }
 
 // valueOf is expr for a value that is written to a column, or compared with it. want is the column's type, unless the
@@ -27,11 +27,22 @@ func (c *compiler) valueOf(e cql.Expr, col *schema.Column, want *types.Type, nam
 	if err != nil || c.schema.Decide == nil || want != col.Type || !mayDiffer(e, want) {
 		return x, err
 	}
-	inCQL, _ := x.Eval(&Env{Scratch: c.schema.Memory}) // Running the plan reports the error.
-	if value := c.schema.Decide(Term{e.String(), c.table, col, inCQL}); value != nil {
+	if value := c.schema.Decide(Term{Text: e.String(), Table: c.table, Column: col}); value != nil {
 		return &Expr{Op: OpConst, Type: want, Value: value, Name: name, at: x.at}, nil
 	}
 	return x, nil
+}
+
+// TermOf reads a text of SQL as a constant of CQL for a column. Its Value is nil unless SQL may give it another.
+func TermOf(text string, t *schema.Table, col *schema.Column, s *Schema) Term {
+	term := Term{Text: text, Table: t, Column: col}
+	if e, err := cql.ParseTerm(text); err == nil && mayDiffer(e, col.Type) {
+		c := &compiler{schema: builtInsOnly, plan: &Plan{}}
+		if x, err := c.expr(e, col.Type, col.Name); err == nil {
+			term.Value, _ = x.Eval(&Env{Scratch: s.Memory}) // What CQL refuses has only SQL's meaning.
+		}
+	}
+	return term
 }
 
 // mayDiffer reports whether a term is a constant whose value as a type may depend on the language.

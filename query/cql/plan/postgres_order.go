@@ -50,15 +50,16 @@ func (r *Relation) differsInPostgres(col *schema.Column) bool {
 	if !ok || r.Op > cql.NotIn {
 		return false
 	}
+	isNumberKey := col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey // 1.0 and 1.00 have different tokens
 	return slices.ContainsFunc(append([]cql.Expr{written.Value}, written.Values...), func(e cql.Expr) bool {
 		number, ok := e.(*cql.Constant)
 		switch {
-		case !ok:
-			return false
+		case !ok: // SQL computes such a constant as a numeric
+			return isComputedConstant(e) && (col.Type.Kind == types.Float || isNumberKey)
 		case col.Type.Kind == types.Float: // PostgreSQL compares a real with a literal as a double
 			f, err := strconv.ParseFloat(number.Text, 64)
 			return err == nil && !math.IsNaN(f) && float64(float32(f)) != f
 		}
-		return col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey // 1.0 and 1.00 have different tokens
+		return isNumberKey
 	})
 }
