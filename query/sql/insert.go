@@ -38,6 +38,8 @@ func (b *writeBinder) insert() {
 	b.w.Blind, b.w.Ordered = s, b.st.Query == nil
 	generates := b.st.Conflict == nil && b.numbersKey(s, given)
 	s.Plan.Writes()[0].GeneratesKey = generates
+	isFresh := func(c *schema.Column) bool { return plan.IsFreshKey(b.t, c) }
+	s.Plan.Writes()[0].AddsRows = b.st.Conflict == nil && slices.ContainsFunc(s.Columns[given:], isFresh)
 	b.w.Unique = b.st.Conflict == nil && RefusesDuplicates(b.t) || generates && b.t.Transactional()
 	if b.st.Conflict != nil || b.st.Returning != nil {
 		b.read()

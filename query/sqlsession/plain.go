@@ -1,6 +1,7 @@
 package sqlsession
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -65,6 +66,26 @@ func (t *Transaction) admitReads(e Engine, s *Session, p *plan.Plan, st *transac
 		}
 	}
 	return searched, nil
+}
+
+// noteCopied records the reads of plain tables by the INSERT … SELECT that fills a new table in a transaction block.
+func (t *Transaction) noteCopied(e Engine, p *plan.Plan) {
+	body, ok := p.Body.(*sql.Statement)
+	if !t.Block || !ok || body.Write == nil || body.Write.Kind != "INSERT" {
+		return
+	}
+	for _, read := range body.TableReads() {
+		table := cmp.Or(read.Table.Base, read.Table)
+		if lacksSnapshots(table) && !table.IsLog() && !t.openBuffer(e).Schema.IsPrivate(table) {
+			t.buffer.NoteScan(table)
+		}
+	}
+}
+
+// addsRows reports whether a plan of CQL is one write that overwrites nothing.
+func addsRows(p *plan.Plan) bool {
+	w, ok := p.Body.(*plan.Write)
+	return ok && w.AddsRows
 }
 
 // lacksSnapshots reports whether a table has stored rows that can change while a transaction reads them. As in

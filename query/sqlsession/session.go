@@ -7,6 +7,7 @@
 package sqlsession
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -77,6 +78,9 @@ type Session struct {
 // Run runs a plan that the engine has authorized: in the session's transaction, in a transaction of its own if the
 // plan requires one, or else directly.
 func (s *Session) Run(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {
+	if t := cmp.Or(s.defining, s.beside); t != nil {
+		t.noteCopied(e, planned)
+	}
 	switch {
 	case p.Buffer != nil || len(p.PageState) > 0:
 	case s.defining != nil:

@@ -303,12 +303,13 @@ func statementOf(s *Session, planned *plan.Plan, p *exec.Params) transaction.Sta
 	st.LockTimeout, st.LosesUpdates = lockTimeout(s), s.Settings.LosesUpdates()
 	switch body, isSQL := planned.Body.(*sql.Statement); {
 	case !isSQL:
-		st.Intent = planned.Intent()
+		st.Intent, st.AddsRows = planned.Intent(), addsRows(planned)
 	case body.Compound:
 		st.Compound = true
 	case body.Write != nil:
 		st.Intent, st.MayFailLate = body.Write.Intent(), body.Write.MayFailLate
 		st.Blind = !body.Write.Table.Transactional() && body.DeletesByKeysAlone()
+		st.AddsRows = body.Write.Kind == "INSERT" && addsRows(body.Write.Blind.Plan)
 	}
 	if t := s.Transaction; t != nil {
 		level := s.Settings.Value(settings.Isolation)

@@ -37,6 +37,7 @@ type Statement struct {
 	MayFailLate  bool // it can fail after its last write
 	LosesUpdates bool // it has PostgreSQL's READ COMMITTED: see settings.AllowLostUpdates
 	Blind        bool // it reads the rows that it writes only to find their keys
+	AddsRows     bool // see plan.Write.AddsRows
 	KeepsSize    bool // it must not make the transaction large
 	LockTimeout  time.Duration
 	plan.Intent  // of the running write

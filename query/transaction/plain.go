@@ -22,7 +22,7 @@ const maxQueriedBytes = MaxBytes
 type queriedTable struct {
 	several bool // the reads are not all of one partition, and are not kept
 	key     []byte
-	pages   map[string]queriedPage // the last one of each window
+	pages   map[string]queriedPage // the first one of each window, because a later query may show other columns
 	bytes   int
 	pinned  bool // COMMIT validates all pages
 }
@@ -77,11 +77,10 @@ func (q *plainQueries) note(r *coordinator.ReadRequest, page []byte) error {
 		return err
 	}
 	name := string(windowOf(&r.Spec, r.Spec.Key, stop).key())
-	earlier, had := known.pages[name]
-	more := max(0, len(page)-len(earlier.page))
-	if !had {
-		more += entryBytes + 2*len(name)
+	if _, had := known.pages[name]; had {
+		return nil
 	}
+	more := len(page) + entryBytes + 2*len(name)
 	known.bytes += more
 	if known.bytes > maxQueriedBytes || q.b.Charge(more) != nil {
 		known.giveUp()
@@ -129,7 +128,7 @@ func (v *Overlay) watches(t *schema.Table) bool { return slices.Contains(v.s.Wat
 // add buffers the writes of one request, all or none.
 func (v *Overlay) add(writes []coordinator.Write) error {
 	for i := range writes {
-		if t := writes[i].Table; !t.Transactional() {
+		if t := writes[i].Table; !t.Transactional() && !v.s.AddsRows {
 			if err := v.b.queries.pin(t); err != nil {
 				return err
 			}

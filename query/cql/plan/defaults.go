@@ -130,7 +130,13 @@ func (c *compiler) giveDefaults(w *Write, keys []*Relation, given func(*schema.C
 		}
 		c.plan.Needs = append(c.plan.Needs, DefaultNeeds(c.schema, w.Table, col)...)
 		w.GeneratesKey = w.GeneratesKey || IsNumberedKey(w.Table, col)
+		w.AddsRows = w.AddsRows || IsFreshKey(w.Table, col)
 		keys = w.give(keys, col, c.withOneFloat(x, col), place)
 	}
 	return keys, nil
+}
+
+// IsFreshKey reports whether a column's default gives each row a key of its own, and the rows share no static columns.
+func IsFreshKey(t *schema.Table, col *schema.Column) bool {
+	return len(t.Statics) == 0 && (IsNumberedKey(t, col) || col.Kind < schema.Static && col.Default == "uuid()")
 }

@@ -60,6 +60,8 @@ type Write struct {
 	ReadsRow bool
 	// GeneratesKey says that a sequence gives a value of an INSERT's primary key, so its row must not exist.
 	GeneratesKey bool
+	// AddsRows says that an INSERT leaves a column to its default for which IsFreshKey holds, so it overwrites nothing.
+	AddsRows bool
 	// Marker says that the row's liveness is written (INSERT).
 	Marker bool
 	// Checks are those of the table's columns.
