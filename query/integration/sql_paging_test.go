@@ -403,6 +403,9 @@ func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 	if !warns("SELECT seq FROM m WHERE room = 1") || warns("SELECT seq FROM m WHERE room = 1 AND day = 1 AND tag > 1") {
 		t.Error("the plain query of the shell and HTTP")
 	}
+	if !warns("SELECT avg(tag) FROM m") || warns("SELECT avg(tag) FROM m ALLOW FILTERING") {
+		t.Error("an average that SQL answers")
+	}
 	if c.session.Language = query.LanguageSQL; warns("SELECT seq FROM m WHERE room = 1 ORDER BY tag") {
 		t.Error("a warning in the language sql")
 	}

@@ -3,6 +3,7 @@ package planner
 import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/dialect"
+	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -21,9 +22,19 @@ func (st *Statement) planAverage(of *types.Type) (*plan.Plan, error) {
 	if !st.SQLDisabled {
 		if p, err := st.PlanAsSQL(); err == nil || st.Memory.Err() != nil {
 			st.Client.Language = dialect.SQL
+			if err == nil && !st.allowsFiltering() {
+				warnOfScans(p)
+			}
 			return p, err
 		}
 	}
 	return nil, wire.Errorf(wire.CodeInvalid, "Only CQL can run this query, and its avg() of type %s drops the "+
 		"fraction. Write avg(CAST(… AS double))", of)
+}
+
+// allowsFiltering reports whether a query that SQL can read has ALLOW FILTERING.
+func (st *Statement) allowsFiltering() bool {
+	defer st.Memory.ReleaseTo(st.Memory.Used())
+	parsed, _, _ := parse(st.Memory, st.Text, syntax.Parse)
+	return parsed != nil && parsed.AllowFiltering
 }
