@@ -34,3 +34,17 @@ func TestAnIntegerOverflowIsAnError(t *testing.T) {
 	c.cql("UPDATE ks.c SET n = n - 1 WHERE k = 1", "ok")
 	c.cql("SELECT n FROM ks.c WHERE k = 1", "9223372036854775806")
 }
+
+func TestADateIsTrueOrAnError(t *testing.T) {
+	c := startTwoClients(t)
+	c.cql("CREATE KEYSPACE ks", "ok.*")
+	c.cql("CREATE TABLE ks.t (k int PRIMARY KEY, early timestamp, late timestamp, day date)", "ok")
+	c.cql("INSERT INTO ks.t (k, early, late, day) VALUES (1, '1965-03-04 12:00Z', 9223372036854775000, '2024-01-01')", "ok")
+	const overflows = "22003 .*out of range.*"
+	for selector, want := range map[string]string{
+		"to_date(early)": "1965-03-04", "CAST(early AS date)": "1965-03-04", "day + 1mo": "2024-02-01",
+		"to_date(late)": overflows, "CAST(late AS date)": overflows, "late + 1d": overflows, "day + 2147483647mo": overflows,
+	} {
+		c.cql("SELECT "+selector+" FROM ks.t WHERE k = 1", want)
+	}
+}

@@ -92,7 +92,7 @@ func castOf(from, to *types.Type) *Function {
 			case to.Kind == types.Timestamp:
 				return types.AppendInt64(nil, ms), nil
 			}
-			return types.AppendUint32(nil, dayOfMillis(ms)), nil
+			return dateOfMillis(ms)
 		}
 	default:
 		return nil

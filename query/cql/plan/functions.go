@@ -99,7 +99,7 @@ func registerConversions(arg *types.Type) {
 			if !ok {
 				return nil, nil
 			}
-			return types.AppendUint32(nil, dayOfMillis(ms)), nil
+			return dateOfMillis(ms)
 		}})
 	}
 	named(Function{Name: "to_unix_timestamp", Monotonic: true, Args: one, Result: types.BigintType, Call: toMillis,
@@ -133,5 +133,14 @@ func unixMillis(t *types.Type, v []byte) (ms int64, ok bool) {
 	return types.Int64(v), true
 }
 
-// dayOfMillis is the date of a time, ms since 1970. As in Cassandra, the day before 1970 is cut to 1970 where it isn't whole, and what is out of range wraps.
-func dayOfMillis(ms int64) uint32 { return uint32(ms/(24*time.Hour).Milliseconds() + types.DateCenter) }
+// dateOfMillis returns the date of a time in milliseconds since 1970.
+func dateOfMillis(ms int64) ([]byte, error) { return dateOf(time.UnixMilli(ms)) }
+
+// dateOf returns the date of a time in UTC, or fails if no date is so far from 1970.
+func dateOf(t time.Time) ([]byte, error) {
+	day := types.DateOfTime(t)
+	if begin := types.DateTime(day); t.Before(begin) || !t.Before(begin.AddDate(0, 0, 1)) {
+		return nil, errTimeOverflow(types.DateType)
+	}
+	return types.AppendUint32(nil, day), nil
+}

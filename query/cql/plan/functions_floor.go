@@ -49,7 +49,7 @@ func floorTime(_ *Env, e *Expr, args [][]byte) ([]byte, error) {
 	}
 	t = floorMillis(t, start, d)
 	if date {
-		return types.AppendUint32(nil, dayOfMillis(t)), nil
+		return dateOfMillis(t)
 	}
 	return types.AppendInt64(nil, t), nil
 }

@@ -20,6 +20,10 @@ func overflow(e *Expr, operation string, t *types.Type, advice string) error {
 		place, operation, t, advice).WithState(sqlstate.NumericValueOutOfRange)
 }
 
+func errTimeOverflow(t *types.Type) error {
+	return overflow(nil, "a computation with times", t, "Check that each number counts milliseconds")
+}
+
 func isOverflow(err error) bool { return sqlstate.Of(err) == sqlstate.NumericValueOutOfRange }
 
 // isBounded reports an integer type of at most 64 bits.

@@ -27,7 +27,7 @@ func shiftOperator(x *Expr, op byte, a *types.Type) operation {
 			if err != nil {
 				return nil, err
 			}
-			return types.AppendUint32(nil, types.DateOfTime(shift(types.DateTime(types.Uint32(l)), sign, d))), nil
+			return dateOf(shift(types.DateTime(types.Uint32(l)), sign, d))
 		}
 	case types.Timestamp, types.Bigint:
 		x.Type = types.TimestampType
@@ -39,7 +39,11 @@ func shiftOperator(x *Expr, op byte, a *types.Type) operation {
 			if err != nil {
 				return nil, err
 			}
-			return types.AppendTimestamp(nil, shift(types.DecodeTimestamp(l), sign, d)), nil
+			moved := shift(types.DecodeTimestamp(l), sign, d)
+			if !time.UnixMilli(moved.UnixMilli()).Equal(moved) {
+				return nil, errTimeOverflow(types.TimestampType)
+			}
+			return types.AppendTimestamp(nil, moved), nil
 		}
 	}
 	return nil
