@@ -123,6 +123,13 @@ func UserTypes(ctx context.Context, s *session.Session, keyspace string) (map[st
 	return known, nil
 }
 
+// Into returns a copy of a source's table, for a Writer of the same table in another cluster. The copy shares its slices.
+func (t *Table) Into(target *Table) *Table {
+	out := *t
+	out.strict = target.strict
+	return &out
+}
+
 // using returns the USING clause of an INSERT or UPDATE that writes cells whether or not their row exists.
 func (t *Table) using(options string) string {
 	if t.strict {

@@ -338,7 +338,7 @@ func (m *migration) leaves(t *source) bool {
 
 // table gets ready to read a table on both sides.
 func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) {
-	one := &source{Table: t, writer: cells.NewWriter(t), digests: t.Counter || t.HasLists(), capping: newRequestLock()}
+	one := &source{Table: t, digests: t.Counter || t.HasLists(), capping: newRequestLock()}
 	var err error
 	if one.want, err = cells.NewReader(ctx, m.from, t); err == nil {
 		err = one.want.ReadMarkers(ctx)
@@ -352,6 +352,11 @@ func (m *migration) table(ctx context.Context, t *cells.Table) (*source, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s, here: %w", t, err)
 	}
+	there, err := cells.Tables(ctx, m.to, t.Keyspace, t.Name)
+	if err != nil || len(there) == 0 {
+		return nil, cmp.Or(err, fmt.Errorf("%w: table %s was dropped in this cluster", ErrSchema, t))
+	}
+	one.writer = cells.NewWriter(t.Into(there[0]))
 	if !m.from.TellsNow() || !m.to.TellsNow() {
 		one.writer.Slack = slack
 	}
