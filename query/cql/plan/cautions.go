@@ -74,6 +74,10 @@ func (p *Plan) reviewWrites() {
 	for _, w := range p.Writes() {
 		t := w.Table
 		w.refuseEmptyValues()
+		if w.Updates && w.If == nil && !t.Transactional() && slices.ContainsFunc(RequiredColumns(t), w.omits) {
+			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this UPDATE may create a row with nulls in its "+
+				"NOT NULL columns. To prevent that, write IF EXISTS instead of USING UPSERT", t.FullName()))
+		}
 		if w.If == nil && !t.Transactional() && w.mayEndRequiredValue() {
 			p.Warn(WarnAlways, fmt.Sprintf("Table %s is not transactional, so this TTL or timestamp may remove the value of "+
 				"a NOT NULL column and leave its row. To prevent that, INSERT all columns, or DELETE without a "+
