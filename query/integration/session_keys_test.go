@@ -11,7 +11,7 @@ func TestKeysInCQL(t *testing.T) {
 	c.script("CREATE TABLE t (k bytea PRIMARY KEY, n int UNIQUE INITIALLY DEFERRED); INSERT INTO t VALUES ('', 1)")
 	c.cql("SELECT n FROM t WHERE k = ?", "1", []byte{})
 	c.cql("SELECT k FROM t WHERE token(k) = token(0x)", "0x")
-	c.cql("UPDATE t SET n = 1 WHERE k = 0x01", "23505 .*")
+	c.cql("UPDATE t USING UPSERT SET n = 1 WHERE k = 0x01", "23505 .*")
 
 	c.cql("CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "ok.*")
 	c.cql("CREATE TABLE ks.t (k int PRIMARY KEY, b blob, s text)", "ok")
@@ -35,7 +35,15 @@ func TestKeysInCQL(t *testing.T) {
 func TestUniqueIndexOverAStoredNegativeZero(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int PRIMARY KEY, f float8); INSERT INTO t VALUES (1, '-0'); ALTER TABLE t ADD UNIQUE (f)")
-	c.cql("UPDATE t SET f = 0 WHERE k = 2", "23505 .*")
+	c.cql("UPDATE t USING UPSERT SET f = 0 WHERE k = 2", "23505 .*")
 	c.script("CREATE TABLE u (f float8 REFERENCES t (f)); INSERT INTO u VALUES (0)")
 	c.cql("DELETE FROM t WHERE k = 1", "23503 .*")
+}
+
+func TestAnInsertTellsKeysApartAsStorageDoes(t *testing.T) {
+	c := startMatching(t, "CREATE TABLE ks.t (k decimal, c decimal, f double, v int, PRIMARY KEY (k, c, f))")
+	const insert = "INSERT INTO t (k, c, f, v) SELECT * FROM (VALUES (2.0, 2.0, 0::float8, 1), %s) v"
+	c.want(fmt.Sprintf(insert, "(2.0, 2.00, 0, 2)"), "21000")
+	c.want(fmt.Sprintf(insert, "(2.00, 2.0, 0, 2), (2.0, 2.0, '-0'::float8, 3)"), "INSERT")
+	c.want("SELECT string_agg(v::text, ' ' ORDER BY v) FROM t", "1 2 3")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -26,7 +27,7 @@ func (b *writeBinder) findEqualKeys(given int) {
 	for i, c := range s.Columns {
 		switch {
 		case c.Kind < schema.Static:
-			keys = append(keys, s.Values[i])
+			keys = append(keys, asStored(c, s.Values[i]))
 		case i < given:
 			others = append(others, s.Values[i])
 			hasList = hasList || c.Type.Kind == types.List && c.Type.IsMultiCell()
@@ -35,9 +36,10 @@ func (b *writeBinder) findEqualKeys(given int) {
 	if others == nil || keys == nil {
 		return
 	}
-	input, columns := b.w.Input, []*eval.Expr(nil)
+	input, columns := operators.Node(b.w.Input), []*eval.Expr(nil)
 	for _, key := range keys { // one value may fill several columns
 		if !slices.Contains(columns, key) {
+			input, key = b.computed(input, key)
 			columns = append(columns, key)
 		}
 	}
@@ -80,4 +82,14 @@ func (w *Write) RepeatedError() error {
 	return sqlstate.Errorf(cardinalityViolation, "the statement has several rows with the same primary key (%.200s), and "+
 		"table %s can keep only one of them: choose a row with DISTINCT ON, or use a key with more columns",
 		QuoteColumns(w.Table.Key()), w.Table.Name)
+}
+
+// asStored returns an expression that is equal for two values of a key's column only if storage takes them for one key.
+// Storage tells 0 from -0, and in a partition key also 2.0 from 2.00.
+func asStored(c *schema.Column, value *eval.Expr) *eval.Expr {
+	floats := c.Type.Contains(types.Float, types.Double) && !c.Type.Contains(types.Decimal)
+	if floats || c.Kind == schema.PartitionKey && hasSeveralForms(c) {
+		return eval.Custom("bytes", types.BlobType, value, func(_ *eval.Run, v []byte) []byte { return v })
+	}
+	return value
 }
