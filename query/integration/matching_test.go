@@ -31,25 +31,25 @@ func TestAnIndexDecidesWhichTextMatches(t *testing.T) {
 		"nick > 'ANN'": "3", "body LIKE 'sound card'": "2", "body = 'card'": "0", "path LIKE 'a%'": "2",
 	} {
 		c.cql("SELECT count(*) FROM ks.t WHERE "+condition+" ALLOW FILTERING", want+".*")
-		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition, want)
+		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition+" ALLOW FILTERING", want)
 	}
 	for condition, want := range map[string]string{
 		"'ANN' = nick": "2", "nick = ANY (ARRAY['ANN', 'x'])": "2", "nick <> ALL (ARRAY['ANN'])": "1", "(nick, k) = ('ANN', 1)": "1",
 		"nick IS DISTINCT FROM 'ANN'": "1", "nick::text = 'ann'": "1", "nick = lower(nick)": "2", "path::text LIKE 'a_b'": "2",
 		"body NOT LIKE 'sound card'": "1", "path LIKE 'a_b'": "0A000 .*path::text LIKE.*",
 	} {
-		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition, want)
+		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition+" ALLOW FILTERING", want)
 	}
 	c.cql("SELECT count(*) FROM ks.t x WHERE nick = ?", "2", []byte("ANN"))
-	c.cql("SELECT count(*) FROM ks.t x WHERE nick IN ?", "2", types.AppendElement(types.AppendCount(nil, 1), []byte("ANN")))
+	c.cql("SELECT count(*) FROM ks.t x WHERE nick IN ? ALLOW FILTERING", "2", types.AppendElement(types.AppendCount(nil, 1), []byte("ANN")))
 	c.cql("EXPLAIN SELECT k FROM ks.t WHERE body LIKE 'sound card'", ".* by words .*")
 	c.cql("EXPLAIN SELECT k FROM ks.t WHERE nick = 'ANN'", ".* by folded .*")
 
-	c.cql("SELECT count(*) FROM ks.old", "1")
+	c.cql("SELECT count(*) FROM ks.old ALLOW FILTERING", "1")
 	c.want("CREATE VIEW new AS SELECT * FROM t WHERE nick = 'ann'", "0A000")
 	c.want("CREATE VIEW new AS SELECT nick, nick::text AS exact FROM t", "CREATE")
 	c.cql("SELECT count(*) FROM ks.new WHERE nick = 'ann'", "2")
-	c.cql("SELECT count(*) FROM ks.new WHERE exact = 'ann'", "1")
+	c.cql("SELECT count(*) FROM ks.new WHERE exact = 'ann' ALLOW FILTERING", "1")
 
 	c.want("DELETE FROM t WHERE nick = 'ann'", "0A000")
 	c.want("UPDATE t SET path = 'c' WHERE k IN (SELECT k FROM t WHERE body LIKE 'card')", "0A000")
@@ -83,7 +83,7 @@ func TestNumbersAndUUIDsOfAKeyspaceMatchAlike(t *testing.T) {
 		INSERT INTO ks.t (k, c, f, d, n) VALUES (1, `+late+`, 0.5, 0.0, 1)`)
 	for condition, want := range map[string]string{"f = 0.1": "1", "d = 0": "2", "d >= 0": "2", "d < 0": "0", "n < 5": "1"} {
 		c.cql("SELECT count(*) FROM ks.t WHERE "+condition+" ALLOW FILTERING", want+".*")
-		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition, want)
+		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition+" ALLOW FILTERING", want)
 	}
 	c.cql("SELECT f FROM ks.t WHERE k = 1 AND c > "+early, "0.5")
 	c.cql("SELECT f FROM ks.t x WHERE k = 1 AND c > "+early, "0A000 .* write c::uuid .*")
@@ -91,7 +91,7 @@ func TestNumbersAndUUIDsOfAKeyspaceMatchAlike(t *testing.T) {
 	for _, condition := range []string{"d = 7/2", "d < log(100)", "day = '20240102'"} {
 		c.cql("SELECT f FROM ks.t x WHERE "+condition, "42P08 .* is ambiguous.*")
 	}
-	c.cql("SELECT f FROM ks.t x WHERE n = 3/2", "0.5")
+	c.cql("SELECT f FROM ks.t x WHERE n = 3/2 ALLOW FILTERING", "0.5")
 }
 
 func TestPagingBySharedTokensIsRefused(t *testing.T) {
@@ -104,7 +104,7 @@ func TestPagingBySharedTokensIsRefused(t *testing.T) {
 		"k FROM ks.ids WHERE token(k) > 0 LIMIT 9": "ok", "k FROM ks.hashed WHERE token(k) > 0 LIMIT 9": "ok",
 	} {
 		c.cql("SELECT "+query, want)
-		c.cql("(SELECT "+query+")", want)
+		c.cql("(SELECT "+query+") ALLOW FILTERING", want)
 	}
 	c.cql("SELECT k FROM ks.urls WHERE token(k) > token('a') LIMIT 9", "ok")
 	c.cql("SELECT k FROM ks.urls x WHERE token(k) > token('a')", "0A000 .* compare the key itself.*")

@@ -118,8 +118,9 @@ func TestLanguage(t *testing.T) {
 	says(t, c, "INSERT INTO t (k) SELECT * FROM generate_series(1, 2)", "INSERT 0 2")
 	for _, step := range [][2]string{
 		{"SHOW language", "sql"}, {"SELECT avg(k) FROM t", "1.5000000000000000"}, {"SELECT JSON k FROM t WHERE k = 1", `{"k": 1}`},
-		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1"}, {"SELECT avg(k) FROM t x", "1.5000000000000000"},
-		{"SET language TO sql"}, {"SELECT avg(k) FROM t", "1.5000000000000000"},
+		{"SET language = 'auto'"}, {"SHOW language", "auto"}, {"SELECT avg(k) FROM t", "1.5000000000000000"},
+		{"SELECT log(k * 50) FROM t WHERE k = 2", "4"}, {"SELECT log(k * 50) FROM t x WHERE k = 2", "2"},
+		{"SET language TO sql"}, {"SELECT log(k * 50) FROM t WHERE k = 2", "2"},
 		{"SET language = auto"}, {"DEALLOCATE ALL"}, {"SHOW language", "auto"}, {"DISCARD ALL"}, {"SHOW language", "sql"},
 		{"SET language = auto"}, {"SET language TO DEFAULT"}, {"SHOW language", "sql"},
 	} {

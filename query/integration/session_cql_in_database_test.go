@@ -47,9 +47,8 @@ func (c twoClients) cql(text, want string, values ...[]byte) {
 }
 
 const (
-	overwrites = "ok This INSERT runs as CQL.*"
-	millis     = "[^o].* looks like milliseconds.*"
-	notNull    = "23502 .*"
+	millis  = "[^o].* looks like milliseconds.*"
+	notNull = "23502 .*"
 )
 
 func TestCQLKnowsTheUnitOfTimestamps(t *testing.T) {
@@ -59,7 +58,7 @@ func TestCQLKnowsTheUnitOfTimestamps(t *testing.T) {
 		"currentTimestamp()", "toTimestamp(now())", "toUnixTimestamp(now())", "currentTimestamp() - 1s",
 		"toUnixTimestamp(now()) * 1000", "toUnixTimestamp(now()) * (bigint) 1000",
 	} {
-		c.cql("UPDATE t SET at = "+now+", times = ["+now+"] WHERE k = 1", "ok")
+		c.cql("UPDATE t USING UPSERT SET at = "+now+", times = ["+now+"] WHERE k = 1", "ok")
 		c.want("SELECT (at - now() BETWEEN '-1h' AND '1h' AND times[1] - at BETWEEN '-1h' AND '1h')::text FROM t",
 			"true")
 	}
@@ -104,11 +103,12 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int, c int, name text NOT NULL, n int, PRIMARY KEY (k, c))")
 	const row, missing = " WHERE k = 1 AND c = 1", " WHERE k = 1 AND c = 2"
-	c.cql("INSERT INTO t (k, c, name) VALUES (1, 1, 'a') USING TIMESTAMP 5", overwrites)
+	c.cql("INSERT INTO t (k, c, name) VALUES (1, 1, 'a') USING TIMESTAMP 5", "ok")
 	c.cql("UPDATE t SET n = 1"+row, "ok")
 	for _, write := range []string{
-		"UPDATE t SET n = 2" + missing, "UPDATE t SET n = 2 WHERE k = 1 AND c IN (1, 2)", "DELETE name FROM t" + row,
-		"UPDATE t USING TTL 900 SET name = 'b'" + row, "INSERT INTO t (k, c, name) VALUES (1, 1, 'b') USING TTL 900",
+		"UPDATE t USING UPSERT SET n = 2" + missing, "UPDATE t USING UPSERT SET n = 2 WHERE k = 1 AND c IN (1, 2)",
+		"DELETE name FROM t" + row, "UPDATE t USING TTL 900 SET name = 'b'" + row,
+		"INSERT INTO t (k, c, name) VALUES (1, 1, 'b') USING TTL 900 AND UPSERT",
 		`INSERT INTO t JSON '{"k": 1, "c": 2}' DEFAULT UNSET`,
 	} {
 		for _, form := range []string{
@@ -119,17 +119,18 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 			c.cql(strings.Replace(form, "#", write, 1), notNull)
 		}
 	}
-	c.cql("UPDATE t SET n = 2"+missing+" IF n = null", notNull)
+	c.cql("UPDATE t USING UPSERT SET n = 2"+missing+" IF n = null", notNull)
 	for _, where := range []string{row, " WHERE k = 1", " WHERE k = 1 AND c > 0"} {
 		c.cql("DELETE FROM t USING TIMESTAMP 6"+where, notNull)
 	}
 	c.want("SELECT string_agg(concat(k, c, name, n), ' ') FROM t", "11a1")
 
 	c.cql("DELETE n FROM t"+missing, "ok")
-	c.cql("BEGIN BATCH UPDATE t SET n = 2"+missing+"; UPDATE t SET name = 'b'"+missing+"; APPLY BATCH", "ok")
+	c.cql("BEGIN BATCH UPDATE t USING UPSERT SET n = 2"+missing+"; UPDATE t USING UPSERT SET name = 'b'"+missing+
+		"; APPLY BATCH", "ok")
 	c.cql("BEGIN BATCH UPDATE t SET n = 3"+missing+"; UPDATE t USING TTL 900 SET n = 3"+row+" IF n = 1; APPLY BATCH",
 		"True")
-	c.cql("INSERT INTO t (k, c, name, n) VALUES (1, 1, 'c', 4) USING TTL 900", overwrites)
+	c.cql("INSERT INTO t (k, c, name, n) VALUES (1, 1, 'c', 4) USING TTL 900 AND UPSERT", "ok")
 	c.cql("UPDATE t SET n = 5"+row, "ok The new values expire with their row.*")
 	c.cql("SELECT ttl(n) FROM t"+row, `\d{3}`)
 	c.cql("INSERT INTO t (k, c, name) VALUES (2, 1, 'd') IF NOT EXISTS", "True")
@@ -143,14 +144,15 @@ func TestCQLBreaksNoConstraint(t *testing.T) {
 	c.script("CREATE TABLE plain (k int PRIMARY KEY, a int NOT NULL, b int) WITH (transactional_mode = 'off')")
 	c.cql(`INSERT INTO plain JSON '{"k": 1, "a": ""}'`, ".* because it is empty")
 	c.cql("INSERT INTO t (k, c, name) VALUES (1, blobAsInt(0x), '')", ".*column c .* because it is empty")
-	c.cql("UPDATE plain SET b = 1 WHERE k = 1 IF b = null", notNull)
-	c.cql("UPDATE plain SET b = 1 WHERE k = 1", "ok .*not transactional.*")
+	c.cql("UPDATE plain USING UPSERT SET b = 1 WHERE k = 1 IF b = null", notNull)
+	c.cql("UPDATE plain SET b = 1 WHERE k = 1", ".* is not transactional.* Add IF EXISTS.*")
+	c.cql("UPDATE plain USING UPSERT SET b = 1 WHERE k = 1", "ok .*not transactional.*")
 	c.cql("UPDATE plain SET b = 2 WHERE k = 1 IF EXISTS", "True") // the row had its null before
-	c.cql("UPDATE plain USING TTL 900 SET a = 1 WHERE k = 2", "ok .*this TTL.*")
+	c.cql("UPDATE plain USING TTL 900 AND UPSERT SET a = 1 WHERE k = 2", "ok .*this TTL.*")
 	c.cql("INSERT INTO plain (k, a) VALUES (2, 1) USING TTL 900", "ok .*this TTL.*")
 	c.cql("DELETE FROM plain USING TIMESTAMP 5 WHERE k = 2", "ok .*this TTL or timestamp.*")
 	c.cql("INSERT INTO plain (k, a, b) VALUES (2, 1, 1) USING TTL 900", "ok")
-	c.cql("UPDATE plain USING TTL 0 SET a = 1 WHERE k = 2", "ok")
+	c.cql("UPDATE plain USING TTL 0 AND UPSERT SET a = 1 WHERE k = 2", "ok")
 }
 
 func TestLargeDeleteWithATimestamp(t *testing.T) {
@@ -158,7 +160,7 @@ func TestLargeDeleteWithATimestamp(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k int, c int, v blob NOT NULL, n int, PRIMARY KEY (k, c))")
 	for i := range int32(20) {
-		c.cql("INSERT INTO t (k, c, v) VALUES (1, ?, ?) USING TIMESTAMP 5", overwrites,
+		c.cql("INSERT INTO t (k, c, v) VALUES (1, ?, ?) USING TIMESTAMP 5", "ok",
 			types.AppendInt32(nil, i), make([]byte, 1<<20))
 	}
 	c.cql("UPDATE t USING TIMESTAMP 7 SET n = 1 WHERE k = 1 AND c = 19", "ok")
@@ -174,10 +176,10 @@ func TestCQLStoresOneZeroInADatabase(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k float8 PRIMARY KEY, u real UNIQUE, n int); INSERT INTO t VALUES (0, 0), ('NaN', 1)")
 	minusZero := []byte{0x80, 0, 0, 0, 0, 0, 0, 0}
-	c.cql("INSERT INTO t (k) VALUES (?)", overwrites, minusZero)
-	c.cql(`INSERT INTO t JSON '{"k": -0.0}' DEFAULT UNSET`, overwrites)
+	c.cql("INSERT INTO t (k) VALUES (?) USING UPSERT", "ok", minusZero)
+	c.cql(`INSERT INTO t JSON '{"k": -0.0}' DEFAULT UNSET USING UPSERT`, "ok")
 	c.cql("UPDATE t SET n = 1 WHERE k IN (-0.0, ?)", "ok", types.AppendInt64(nil, -1)) // another NaN
-	c.cql("UPDATE t SET u = -0.0 WHERE k = 1", "23505 .*")
+	c.cql("UPDATE t USING UPSERT SET u = -0.0 WHERE k = 1", "23505 .*")
 	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
 	c.want("SELECT string_agg(k || '=' || n, ' ' ORDER BY k) || count(*) FROM t", "0=1 NaN=12")
 	c.want("SELECT n::text FROM t WHERE k = 'NaN'", "1")
@@ -197,14 +199,15 @@ func TestCQLReachesAStoredMinusZero(t *testing.T) {
 	}
 	const show = "SELECT string_agg(n::text, ' ' ORDER BY n) FROM t"
 	c.cql("SELECT n FROM t WHERE k = ?", "1", minusZero)
-	c.cql("SELECT n FROM t WHERE k = 0 AND c IN (-0.0, 1)", "2")
-	c.cql("INSERT INTO t (k, c, n) VALUES (-0.0, 0, 3)", overwrites)
+	c.cql("SELECT n FROM t WHERE k = 0 AND c IN (?, 1)", "2", minusZero)
+	c.cql("SELECT n FROM t WHERE k = 0 AND c IN (-0.0, 1)", "0") // The literal is 0, as in SQL.
+	c.cql("INSERT INTO t (k, c, n) VALUES (?, 0, 3) USING UPSERT", "ok", minusZero)
 	c.cql("UPDATE t SET n = 4 WHERE k = 0 AND c = ?", "ok", minusZero)
 	c.want(show, "0 3 4")
-	c.cql("DELETE FROM t WHERE k = -0.0", "ok")
-	c.cql("DELETE FROM t WHERE k = 0 AND c = -0.0 IF EXISTS", "True")
+	c.cql("DELETE FROM t WHERE k = ?", "ok", minusZero)
+	c.cql("DELETE FROM t WHERE k = 0 AND c = ? IF EXISTS", "True", minusZero)
 	c.want(show, "0")
-	c.cql("UPDATE t SET n = 5 WHERE k IN (-0.0, 0) AND c IN (-0.0, 0)", "ok")
+	c.cql("UPDATE t SET n = 5 WHERE k IN (?, 0) AND c IN (?, 0)", "ok", minusZero, minusZero)
 	c.want(show, "5")
 }
 

@@ -181,6 +181,6 @@ func TestCQLSyntaxCausesNoUpsertInADatabase(t *testing.T) {
 func TestInsertJSONEvaluatesSQLDefaults(t *testing.T) {
 	c := connect(t, nodetest.Start(t).Nodes[0].Engine(), "s")
 	c.script("CREATE SCHEMA s; CREATE TABLE t (k int PRIMARY KEY, d text DEFAULT md5(random()::text))")
-	c.want(`INSERT INTO t JSON '{"k": 1}' DEFAULT UNSET`, "01000 INSERT")
+	c.want(`INSERT INTO t JSON '{"k": 1}' DEFAULT UNSET`, "INSERT")
 	c.want("SELECT length(d)::text FROM t", "32")
 }

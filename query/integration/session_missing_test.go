@@ -53,8 +53,8 @@ func TestOnlyOldRowsHaveTheMissingValue(t *testing.T) {
 	c.script("BEGIN; ALTER TABLE t ADD d int DEFAULT 7; ALTER TABLE t ALTER d DROP DEFAULT; INSERT INTO t VALUES (6); COMMIT")
 	c.script("BEGIN; DELETE FROM t WHERE k = 2; INSERT INTO t VALUES (2); COMMIT; UPDATE t SET d = NULL WHERE k = 3")
 	c.script("UPDATE t SET k = k + 10 WHERE k IN (3, 4); INSERT INTO t VALUES (5), (7) ON CONFLICT (k) DO UPDATE SET v = 1")
-	c.cql("UPDATE t SET v = 1 WHERE k IN (1, 8)", "ok")
-	c.cql("UPDATE t USING TIMESTAMP 100 SET v = 1 WHERE k IN (9, 10)", "ok.*")
+	c.cql("UPDATE t USING UPSERT SET v = 1 WHERE k IN (1, 8)", "ok")
+	c.cql("UPDATE t USING TIMESTAMP 100 AND UPSERT SET v = 1 WHERE k IN (9, 10)", "ok.*")
 	c.cql("UPDATE t USING TIMESTAMP 50 SET d = 1 WHERE k IN (9, 10)", "ok.*")
 	c.cql("UPDATE t SET v = 2 WHERE k = 10", "ok")
 	c.cql("DELETE FROM t USING TIMESTAMP 200 WHERE k = 10", "ok.*")
@@ -63,7 +63,7 @@ func TestOnlyOldRowsHaveTheMissingValue(t *testing.T) {
 	const want = "1=7 2= 5=7 6= 7= 8= 9=1 10= 13= 14=7"
 	c.want(valuesOfD, want)
 	c.cql("ALTER TABLE t WITH transactional_mode = 'off'", "ok.*")
-	c.cql("UPDATE t SET v = 1 WHERE k = 15", "ok")
+	c.cql("UPDATE t USING UPSERT SET v = 1 WHERE k = 15", "ok")
 	c.want(valuesOfD, want+" 15=")
 
 	c.script("DROP TABLE t; CREATE TABLE t (k int); INSERT INTO t VALUES (1); ALTER TABLE t ADD d int DEFAULT 7")
@@ -79,7 +79,7 @@ func TestConstraintsAndTransactionsSeeTheMissingValue(t *testing.T) {
 	c.script("CREATE TABLE t (k int PRIMARY KEY, v int); INSERT INTO t VALUES (1), (2), (3)")
 	c.script("ALTER TABLE t ADD d int NOT NULL DEFAULT 7; ALTER TABLE t ALTER d DROP DEFAULT")
 	c.want("INSERT INTO t VALUES (4)", "23502")
-	c.cql("UPDATE t SET v = 1 WHERE k = 4", notNull)
+	c.cql("UPDATE t USING UPSERT SET v = 1 WHERE k = 4", notNull)
 	c.cql("UPDATE t SET v = 1 WHERE k = 1", "ok")
 	c.script("ALTER TABLE t ALTER d DROP NOT NULL; ALTER TABLE t ADD CHECK (v < d); CREATE INDEX ON t (d, v)")
 	c.want("UPDATE t SET v = 7 WHERE k = 1", "23514")
@@ -100,7 +100,7 @@ func TestRowsKeepAMissingValueThatEnds(t *testing.T) {
 		c.cql("INSERT INTO t (k) VALUES (3) USING TTL 1000", "ok.*")
 		c.script("ALTER TABLE t ADD d int DEFAULT 7; UPDATE t SET d = NULL WHERE k = 2")
 		c.script(script)
-		c.cql("UPDATE t SET v = 1 WHERE k = 4", "ok.*")
+		c.cql("UPDATE t USING UPSERT SET v = 1 WHERE k = 4", "ok.*")
 		c.want(valuesOfD, "1=7 2= 3=7 4=")
 		c.cql("SELECT ttl(d) FROM t WHERE k = 3", `(1000|9\d\d)`)
 	}

@@ -4,29 +4,17 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/node/nodetest"
-	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-func TestSessionsOutsideADatabaseAreWarnedOfCQLsMeanings(t *testing.T) {
+func TestALoginToAMissingDatabaseWarns(t *testing.T) {
 	e := nodetest.Start(t).Nodes[0].Engine()
-	connect(t, e, "").script("CREATE DATABASE other; CREATE SCHEMA d; CREATE TABLE d.t (k int PRIMARY KEY)")
+	connect(t, e, "").script("CREATE DATABASE other; CREATE SCHEMA d")
 	for name, want := range map[string]int{"": 0, "nodedb": 0, "postgres": 0, "system": 0, "d": 0, "other": 0, "ohter": 1} {
 		if got := connect(t, e, name).notices; len(got) != want {
 			t.Errorf("a login to %q gets the warnings %v, want %d", name, got, want)
 		}
 	}
-	for text, want := range map[string]int{
-		"INSERT INTO t VALUES (1)": 0, "INSERT INTO t (k) VALUES (2) USING TTL 900": 1, "SELECT '//'": 0, "SELECT 4 // 2": 1,
-	} {
-		c := connectAs(t, e, "d", dialect.Client{Interface: dialect.Postgres, Language: dialect.SQL})
-		if c.script(text); len(c.notices) != want {
-			t.Errorf("%s: got the warnings %v, want %d", text, c.notices, want)
-		}
-	}
-	driver := twoClients{client: connect(t, e, "d"), engine: e}
-	driver.cql("INSERT INTO t (k) VALUES (1)", overwrites)
-	driver.cql("INSERT INTO t (k) VALUES (1) IF NOT EXISTS", "False")
 }
 
 func TestCommitWarnsOfADeletedChangeLog(t *testing.T) {

@@ -110,7 +110,7 @@ func TestDeclarationsHoldForCQLWrites(t *testing.T) {
 	}
 	unset := *c
 	unset.params.Values, unset.params.Unset = [][]byte{nil}, []bool{true}
-	unset.must("INSERT INTO s.t (k, p) VALUES ('a', ?)")
+	unset.must("INSERT INTO s.t (k, p) VALUES ('a', ?) USING UPSERT")
 	c.gives("SELECT p FROM s.t WHERE k = 'a'", "2.3")
 }
 
