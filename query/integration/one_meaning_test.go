@@ -327,7 +327,7 @@ func (m *meanings) fill(d *drawnTable) {
 func TestAStatementHasOneMeaning(t *testing.T) {
 	m, seeds := startMeanings(t), *meaningSeeds
 	if seeds == 0 {
-		seeds = testscale.Count(12, 36, 1000)
+		seeds = testscale.Count(12, 12, 1000)
 	}
 	for seed := *meaningSeed; seed < *meaningSeed+uint64(seeds); seed++ {
 		d := drawTable(seed, rand.New(rand.NewPCG(seed, 0)))

@@ -25,10 +25,10 @@ func TestAWriteBringsAllColumnsOfAnIndexToItsReplicas(t *testing.T) {
 	c.must("CREATE TABLE truth (k int PRIMARY KEY, a int, b int)")
 	c.must("CREATE INDEX ON t (a, b)")
 	cases := []struct{ missed, using, b string }{
-		{"UPDATE truth USING TIMESTAMP 200 SET b = 2 WHERE k = %d", "", "2"},
-		{"UPDATE truth USING TIMESTAMP 200 SET b = 2 WHERE k = %d", "USING TIMESTAMP 300", "2"},
-		{"DELETE b FROM truth USING TIMESTAMP 200 WHERE k = %d", "USING TIMESTAMP 300", ""},
-		{"DELETE FROM truth USING TIMESTAMP 200 WHERE k = %d", "USING TIMESTAMP 300", ""},
+		{"UPDATE truth USING TIMESTAMP 200 AND UPSERT SET b = 2 WHERE k = %d", "", "2"},
+		{"UPDATE truth USING TIMESTAMP 200 AND UPSERT SET b = 2 WHERE k = %d", "USING TIMESTAMP 300 AND UPSERT", "2"},
+		{"DELETE b FROM truth USING TIMESTAMP 200 WHERE k = %d", "USING TIMESTAMP 300 AND UPSERT", ""},
+		{"DELETE FROM truth USING TIMESTAMP 200 WHERE k = %d", "USING TIMESTAMP 300 AND UPSERT", ""},
 	}
 	for k, test := range cases {
 		c.must("INSERT INTO t (k, a, b) VALUES (%d, 1, 1) USING TIMESTAMP 100", k)
@@ -67,12 +67,12 @@ func TestSortedIndexFollowsWritesInAnyOrder(t *testing.T) {
 	c.session.Keyspace = "app"
 	c.must("CREATE TABLE t (k int, c int, a int, b int, PRIMARY KEY (k, c))")
 	writes := []string{
-		"UPDATE t USING TIMESTAMP %[1]d SET a = %[3]d WHERE k = %[2]d AND c = 0",
-		"UPDATE t USING TIMESTAMP %[1]d AND TTL 100 SET a = %[3]d WHERE k = %[2]d AND c = 0",
-		"UPDATE t USING TIMESTAMP %[1]d SET b = %[3]d WHERE k = %[2]d AND c = 0",
-		"UPDATE t USING TIMESTAMP %[1]d SET a = null, b = %[3]d WHERE k = %[2]d AND c = 0",
-		"INSERT INTO t (k, c, a) VALUES (%[2]d, 0, %[3]d) USING TIMESTAMP %[1]d",
-		"INSERT INTO t (k, c) VALUES (%[2]d, 0) USING TIMESTAMP %[1]d",
+		"UPDATE t USING TIMESTAMP %[1]d AND UPSERT SET a = %[3]d WHERE k = %[2]d AND c = 0",
+		"UPDATE t USING TIMESTAMP %[1]d AND TTL 100 AND UPSERT SET a = %[3]d WHERE k = %[2]d AND c = 0",
+		"UPDATE t USING TIMESTAMP %[1]d AND UPSERT SET b = %[3]d WHERE k = %[2]d AND c = 0",
+		"UPDATE t USING TIMESTAMP %[1]d AND UPSERT SET a = null, b = %[3]d WHERE k = %[2]d AND c = 0",
+		"INSERT INTO t (k, c, a) VALUES (%[2]d, 0, %[3]d) USING TIMESTAMP %[1]d AND UPSERT",
+		"INSERT INTO t (k, c) VALUES (%[2]d, 0) USING TIMESTAMP %[1]d AND UPSERT",
 		"DELETE FROM t USING TIMESTAMP %[1]d WHERE k = %[2]d AND c = 0",
 	}
 	r := rand.New(rand.NewPCG(1, 0))
