@@ -28,7 +28,7 @@ func (b *writeBinder) findEqualKeys(given int) {
 	for i, c := range s.Columns {
 		switch {
 		case c.Kind < schema.Static:
-			keys = append(keys, s.Values[i])
+			keys = append(keys, asStored(c, s.Values[i]))
 		case i < given:
 			others = append(others, s.Values[i])
 			hasList = hasList || isGrowingList(c)
@@ -48,7 +48,7 @@ func (b *writeBinder) findMixedStatics(given int) {
 	for i, c := range s.Columns {
 		switch {
 		case c.Kind == schema.PartitionKey && (i < given || !plan.IsNumberedKey(b.t, c)):
-			keys = append(keys, s.Values[i])
+			keys = append(keys, asStored(c, s.Values[i]))
 		case c.Kind == schema.Static && i < given:
 			statics, hasList = append(statics, s.Values[i]), hasList || isGrowingList(c)
 		}
@@ -63,9 +63,10 @@ func isGrowingList(c *schema.Column) bool { return c.Type.Kind == types.List && 
 // differing returns the keys for which the input has different values. With hasList, equal ones count too, because the
 // elements of their lists would add up.
 func (b *writeBinder) differing(keys, values []*eval.Expr, hasList bool) operators.Node {
-	input, columns := b.w.Input, []*eval.Expr(nil)
+	input, columns := operators.Node(b.w.Input), []*eval.Expr(nil)
 	for _, key := range keys { // one value may fill several columns
 		if !slices.Contains(columns, key) {
+			input, key = b.computed(input, key)
 			columns = append(columns, key)
 		}
 	}
@@ -115,4 +116,14 @@ func (w *Write) RepeatedError() error {
 	return sqlstate.Errorf(cardinalityViolation, "the statement has several rows with the same primary key (%.200s), and "+
 		"table %s can keep only one of them: choose a row with DISTINCT ON, or use a key with more columns",
 		QuoteColumns(w.Table.Key()), w.Table.Name)
+}
+
+// asStored returns an expression that is equal for two values of a key's column only if storage takes them for one key.
+// Storage tells 0 from -0, and in a partition key also 2.0 from 2.00.
+func asStored(c *schema.Column, value *eval.Expr) *eval.Expr {
+	floats := c.Type.Contains(types.Float, types.Double) && !c.Type.Contains(types.Decimal)
+	if floats || c.Kind == schema.PartitionKey && hasSeveralForms(c) {
+		return eval.Custom("bytes", types.BlobType, value, func(_ *eval.Run, v []byte) []byte { return v })
+	}
+	return value
 }
