@@ -62,13 +62,13 @@ func (s story) planEarly(machine int, text string, block bool) (finish func() er
 
 func TestWritesOfOlderPlansAreChecked(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	const notNull, addDefault, check = "ALTER n SET NOT NULL", "ADD COLUMN d int DEFAULT 4", "ALTER n CHECK n < 5"
+	const notNull, addDefault = "ALTER n SET NOT NULL", "ADD COLUMN d int DEFAULT 4"
 	cases := []struct {
 		alter, write   string
 		block, refused bool
 	}{
-		{notNull, "UPDATE pg.t USING TTL 0 SET n = NULL WHERE id = 1", false, true},
-		{notNull, "UPDATE pg.t USING TTL 0 SET n = NULL WHERE id IN (1, 2)", false, true},
+		{notNull, "UPDATE pg.t USING UPSERT SET n = NULL WHERE id = 1", false, true},
+		{notNull, "UPDATE pg.t USING UPSERT SET n = NULL WHERE id IN (1, 2)", false, true},
 		{notNull, "UPDATE pg.t SET n = NULL WHERE id = 1", true, true},
 		{notNull, "UPDATE pg.t SET n = NULL WHERE id = 1 IF n = 1", false, true},
 		{notNull, "DELETE n FROM pg.t WHERE id = 1", false, true},
@@ -81,9 +81,7 @@ func TestWritesOfOlderPlansAreChecked(t *testing.T) {
 		{addDefault, "INSERT INTO pg.t (id, n) VALUES (2, 2)", false, true},
 		{addDefault, "INSERT INTO pg.t (id, n) VALUES (2, 2) IF NOT EXISTS", false, true},
 		{addDefault, "INSERT INTO pg.t VALUES (2, 2), (3, 3)", true, true},
-		{addDefault, "UPDATE pg.t USING TTL 0 SET n = 2 WHERE id = 1", false, false},
-		{check, "UPDATE pg.t USING TTL 0 SET n = 5 WHERE id = 1", false, true},
-		{check, "UPDATE pg.t USING TTL 0 SET n = 4 WHERE id = 1", false, false},
+		{addDefault, "UPDATE pg.t USING UPSERT SET n = 2 WHERE id = 1", false, false},
 	}
 	eachTableMode(t, func(s story, create func(string)) {
 		for _, c := range cases {
@@ -96,6 +94,27 @@ func TestWritesOfOlderPlansAreChecked(t *testing.T) {
 			}
 			if c.refused {
 				s.play("SELECT id, n FROM pg.t => 1|1")
+			}
+		}
+	})
+}
+
+// Only a keyspace's table can get a CHECK on an existing column.
+func TestWritesOfOlderPlansMeetANewCheck(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	tell(t, 3, 1<<20, func(s story) {
+		for _, mode := range []string{"off", "mixed_reads"} {
+			s.play(fmt.Sprintf(`CREATE TABLE check.%[1]s (id int PRIMARY KEY, n int) WITH transactional_mode = '%[1]s'
+				INSERT INTO check.%[1]s (id, n) VALUES (1, 1)`, mode))
+			breaks := s.planEarly(2, "UPDATE check."+mode+" USING TTL 0 SET n = 5 WHERE id = 1", false)
+			keeps := s.planEarly(2, "UPDATE check."+mode+" USING TTL 0 SET n = 4 WHERE id = 1", false)
+			s.play("ALTER TABLE check." + mode + " ALTER n CHECK n < 5")
+			if err := breaks(); !strings.Contains(fmt.Sprint(err), "was altered while the") {
+				t.Errorf("mode %s, the write that breaks the check: %v", mode, err)
+			}
+			s.play("SELECT n FROM check." + mode + " => 1")
+			if err := keeps(); err != nil {
+				t.Errorf("mode %s, the write that keeps the check: %v", mode, err)
 			}
 		}
 	})
@@ -197,11 +216,11 @@ func TestNodeWithOldSchemaCannotWritePastAFence(t *testing.T) {
 				s.machines[i].turnOn()
 				time.Sleep(noticed)
 			}
-			if r := s.via(2, "UPDATE pg.t SET n = NULL WHERE id = 1"); r.Outcome == history.Refused || r.Err == nil {
+			if r := s.via(2, "UPDATE pg.t USING UPSERT SET n = NULL WHERE id = 1"); r.Outcome == history.Refused || r.Err == nil {
 				s.t.Errorf("restart %v: the write should have timed out, and ended with %v", restart, r.Err)
 			}
 			s.net.HealAll()
-			if r := s.via(2, "UPDATE pg.t SET n = 2 WHERE id = 1"); r.Err != nil { // a refusal makes the node catch up
+			if r := s.via(2, "UPDATE pg.t USING UPSERT SET n = 2 WHERE id = 1"); r.Err != nil { // a refusal makes it catch up
 				s.t.Errorf("restart %v: %v", restart, r.Err)
 			}
 		})

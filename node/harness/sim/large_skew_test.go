@@ -42,10 +42,10 @@ func TestLargeTransactionOverwritesRowsOfAFasterClock(t *testing.T) {
 	}
 }
 
-// Two kinds of COMMIT have no Paxos round to stamp them above what they have read.
+// A large COMMIT has no Paxos round to stamp it above what it has read. That of one partition has one.
 func TestCommitWithoutRoundOverCellsOfTheFuture(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	for _, c := range []struct{ mode, filler string }{{"off", "'x'"}, {"full", "repeat('x', 90000)"}} {
+	for _, mode := range []string{"off", "full"} {
 		tell(t, 1, 1<<20, func(s story) {
 			s.play(`CREATE KEYSPACE ahead WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}
 				CREATE TABLE ahead.t (k int PRIMARY KEY, soon int, late int, v text)`)
@@ -54,17 +54,20 @@ func TestCommitWithoutRoundOverCellsOfTheFuture(t *testing.T) {
 				err := s.planEarly(1, fmt.Sprintf("UPDATE ahead.t SET %s = %[1]s + 1%s", column, rest), true)()
 				got := s.via(0, "SELECT sum("+column+") FROM ahead.t").Rows
 				if !strings.Contains(fmt.Sprint(err), want) || !slices.Equal(got, []string{sum}) {
-					t.Errorf("mode %s, column %s: %v and a sum of %v, want %s and %s", c.mode, column, err, got, want, sum)
+					t.Errorf("mode %s, column %s: %v and a sum of %v, want %s and %s", mode, column, err, got, want, sum)
 				}
 			}
 			s.play("INSERT INTO ahead.t (k, soon, late) SELECT i, 0, 0 FROM generate_series(1, 200) AS i")
 			soon := time.Now().Add(2 * time.Minute)
 			s.play(fmt.Sprintf(`UPDATE ahead.t USING TIMESTAMP %d SET soon = 0 WHERE k = 1
 				UPDATE ahead.t USING TIMESTAMP %d SET late = 0 WHERE k = 1
-				ALTER TABLE ahead.t WITH transactional_mode = '%s'`, soon.UnixMicro(), soon.Add(time.Hour).UnixMicro(), c.mode))
+				ALTER TABLE ahead.t WITH transactional_mode = '%s'`, soon.UnixMicro(), soon.Add(time.Hour).UnixMicro(), mode))
 			time.Sleep(time.Until(soon) - 9*time.Second)
-			increment("soon", ", v = "+c.filler, "<nil>", "200")
-			increment("late", ", v = "+c.filler, "in the future", "0")
+			if mode == "full" { // on a plain table, such a transaction must stay in one partition
+				const large = ", v = repeat('x', 90000)"
+				increment("soon", large, "<nil>", "200")
+				increment("late", large, "in the future", "0")
+			}
 			increment("late", " WHERE k = 1", "<nil>", "1")
 		})
 	}
