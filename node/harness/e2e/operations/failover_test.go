@@ -97,7 +97,7 @@ func TestSplitBrain(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "west")
 	e2e.Says(t, 0, "", "backup", backup, e2e.HostFlag(west))
 	e2e.Kill(t, west)
-	e2e.Says(t, 0, "no longer includes west: ks", "recover", e2e.HostFlag(east), "--yes")
+	e2e.Says(t, 0, "no longer includes west: ks", "recover", e2e.HostFlag(east), "--accept-data-loss")
 	awaitStatus(t, east, func(s api.Status) bool { return len(s.Nodes) == 1 })
 	e2e.Says(t, 0, "", "restore", backup, "ks.t", "--merge", e2e.HostFlag(east))
 	wantKeys(t, east, consistency.All, "1", "2", "3", "4")
