@@ -22,7 +22,7 @@ func TestMissingValueInIndexesAndAfterAPurge(t *testing.T) {
 			SQL: ALTER TABLE app.t ADD d int DEFAULT 7, ADD e int DEFAULT 8
 			UPDATE app.t SET d = null, e = null WHERE c = 1
 			UPDATE app.t USING TTL 1 SET d = 1, e = 1 WHERE c = 2
-			UPDATE app.t SET v = 0 WHERE c IN (3, 11)
+			UPDATE app.t USING UPSERT SET v = 0 WHERE c IN (3, 11)
 			CREATE INDEX ON app.t (d) USING 'sai'
 			CREATE INDEX ON app.t (e) USING 'global'
 			CREATE MATERIALIZED VIEW app.m AS SELECT * FROM app.t WHERE d IS NOT NULL AND c IS NOT NULL PRIMARY KEY (d, c)
@@ -48,7 +48,7 @@ func TestMissingValueInChangesAndHistory(t *testing.T) {
 		s.play("SQL: ALTER TABLE app.t ADD d int DEFAULT 7")
 		c.wantRowCopy(1, false)
 		nulled := s.mistake("app.t", "UPDATE app.t SET d = null WHERE c = 1")
-		s.play("UPDATE app.t SET v = 0 WHERE c IN (2, 10)\nDELETE FROM app.t WHERE c = 3")
+		s.play("UPDATE app.t USING UPSERT SET v = 0 WHERE c IN (2, 10)\nDELETE FROM app.t WHERE c = 3")
 		c.wantRowCopy(1, false)
 		s.play("SQL: SELECT c, d FROM app.t FOR SYSTEM_TIME ALL WHERE c IN (1, 3, 10) => 10|null, 1|7, 1|null, 3|7, 3|null")
 		s.undo("app.t", nulled)
@@ -79,7 +79,7 @@ func TestHistoryKeepsAMissingValueThatHasEnded(t *testing.T) {
 		nulled := s.mistake("app.t", "UPDATE app.t SET d = null WHERE c = 1")
 		before := moment()
 		deleted := s.mistake("app.t", "DELETE FROM app.t WHERE c = 2")
-		s.play("ALTER TABLE app.t WITH transactional_mode = 'off'\nUPDATE app.t SET v = 0 WHERE c = 10")
+		s.play("ALTER TABLE app.t WITH transactional_mode = 'off'\nUPDATE app.t USING UPSERT SET v = 0 WHERE c = 10")
 		c.wantRowCopy(1, false)
 		s.play("SELECT d FROM app.t AS OF SYSTEM TIME " + before + " WHERE c IN (1, 2, 3) => 7, 7, null")
 		s.play("SQL: SELECT sum(d) FROM app.t FOR SYSTEM_TIME AS OF " + before + " => 56")

@@ -98,7 +98,7 @@ func (r *productRun) needTable(name, definition string, rows ...string) (created
 	r.app.tables = append(r.app.tables, name)
 	r.ddl(model.Accept, chooseSQL+"CREATE TABLE IF NOT EXISTS %s.%s %s", appSchema, name, definition)
 	for _, row := range rows {
-		text := fmt.Sprintf("INSERT INTO %s.%s %s", appSchema, name, row)
+		text := fmt.Sprintf("INSERT INTO %s.%s %s USING UPSERT", appSchema, name, row) // it may be sent again
 		r.insist(r.usable()[0], nil, history.Statement{CQL: text, Level: consistency.Quorum})
 	}
 	return true

@@ -230,7 +230,8 @@ func parseCells(columns, fields []string) (row model.Row, unique bool) {
 func (r *productRun) checkDerived(via int, t *model.Table) {
 	name, c := t.FullName(), t.Clustering
 	if t.Kind == model.Plain {
-		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s WHERE b.v IS NOT NULL", c, name), model.Null)
+		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s "+
+			"WHERE b.v IS NOT NULL ALLOW FILTERING", c, name), model.Null)
 		r.checkShuffles(via, t)
 		// Without an index, CQL refuses this query for lack of ALLOW FILTERING.
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)

@@ -33,7 +33,7 @@ func (r *productRun) sqlSchema(s productStep) stepOutcome {
 		r.reboot(r.coordinator(s))
 		r.awaitContact()
 	}
-	send("INSERT INTO pg.u (k) VALUES (3)")
+	send("INSERT INTO pg.u (k) VALUES (3) USING UPSERT")
 	r.ddl(model.Refuse, "INSERT INTO pg.u (k, a) VALUES (4, 'long')")
 	got := send("SELECT * FROM pg.u WHERE a = 'abc'")
 	if slices.Sort(got); !slices.Equal(got, []string{"abc|1|1.3", "abc|3|1.3"}) {

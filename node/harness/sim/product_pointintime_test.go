@@ -31,13 +31,13 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	destination := filepath.Join(r.folder, fmt.Sprint("ledger-", r.next()))
 	r.ddl(model.Accept, "CREATE SCHEMA ledger")
 	r.ddl(model.Accept, "CREATE TABLE ledger.a (id int PRIMARY KEY, v text) WITH transactional_mode = 'off' AND cdc = {'enabled': true, 'streams': 2}")
-	send("UPDATE ledger.a SET v = 'backed up' WHERE id = 1")
+	send("UPDATE ledger.a USING UPSERT SET v = 'backed up' WHERE id = 1")
 	migrates := s.text("mistake") == "migration"
 	if migrates {
 		r.ddl(model.Accept, "ALTER KEYSPACE ledger WITH point_in_time_recovery = true")
 	}
 	run("backup", "--no-encryption", destination, "ledger")
-	send("UPDATE ledger.a SET v = 'logged' WHERE id = 2")
+	send("UPDATE ledger.a USING UPSERT SET v = 'logged' WHERE id = 2")
 	if err := os.WriteFile(destination+".json", []byte(run("changes digest", "ledger")), 0o600); err != nil {
 		r.failf("backup", "%v", err)
 	}
@@ -49,7 +49,7 @@ func (r *productRun) pointInTime(s productStep) stepOutcome {
 	run("verify", "--digest", destination+".json", "--archive", destination, "--temp-dir", r.folder)
 	if migrates {
 		r.ddl(model.Accept, "CREATE TABLE ledger.b (id int PRIMARY KEY, v int)")
-		send("INSERT INTO ledger.b (id, v) VALUES (1, 2)")
+		send("INSERT INTO ledger.b (id, v) VALUES (1, 2) USING UPSERT")
 	}
 	// The cluster's clocks may differ from the test's, so the moment is that of an archive.
 	before := run("backup", "--log-only", "--no-encryption", destination, "ledger")

@@ -180,7 +180,7 @@ func (r *productRun) checkNodesWrite() {
 	for _, i := range r.usable() {
 		id := r.next()
 		r.await("no writes", retryBound, func() string {
-			text := fmt.Sprintf("INSERT INTO %s.stamps (id, n) VALUES (%d, 0)", appSchema, id)
+			text := fmt.Sprintf("INSERT INTO %s.stamps (id, n) VALUES (%d, 0) USING UPSERT", appSchema, id)
 			if _, err := r.send(i, history.Statement{CQL: text, Level: consistency.Quorum}); err != nil {
 				return fmt.Sprintf("node %d, with all nodes up and all clocks right: %v", i, err)
 			}

@@ -24,8 +24,8 @@ func (r *productRun) transactions(s productStep) stepOutcome {
 	}
 	r.ddl(model.Accept, "CREATE SCHEMA bank")
 	r.ddl(model.Accept, "CREATE TABLE bank.a (id int PRIMARY KEY, owner text, balance int) WITH transactional_mode = 'off'")
-	send("INSERT INTO bank.a (id, owner, balance) VALUES (1, 'ann', 100)")
-	send("INSERT INTO bank.a (id, owner, balance) VALUES (2, 'bob', 0)")
+	send("INSERT INTO bank.a (id, owner, balance) VALUES (1, 'ann', 100) USING UPSERT")
+	send("INSERT INTO bank.a (id, owner, balance) VALUES (2, 'bob', 0) USING UPSERT")
 	r.ddl(model.Accept, "ALTER TABLE bank.a WITH transactional_mode = '%s'", s.text("mode"))
 	r.ddl(model.Accept, "CREATE UNIQUE INDEX owners ON bank.a (owner)")
 	// The condition makes it safe to repeat.
@@ -54,8 +54,8 @@ func (r *productRun) transactions(s productStep) stepOutcome {
 		r.failf("wrong rows", "bank.a has %q", got)
 	}
 	r.ddl(model.Accept, "TRUNCATE bank.a")
-	send("UPDATE bank.a SET owner = 'ann' WHERE id = 3")
-	r.wantDuplicate(r.coordinator(s), "UPDATE bank.a SET owner = 'ann' WHERE id = 1")
+	send("UPDATE bank.a USING UPSERT SET owner = 'ann' WHERE id = 3")
+	r.wantDuplicate(r.coordinator(s), "UPDATE bank.a USING UPSERT SET owner = 'ann' WHERE id = 1")
 	return r.ddl(model.Accept, "DROP KEYSPACE bank")
 }
 

@@ -98,7 +98,7 @@ func TestBatchHoldsUpOnlyItsRows(t *testing.T) {
 				chooseSQL + "INSERT INTO pg.t VALUES (%[1]d, %[1]d, 1, 0)",
 				chooseSQL + "UPDATE pg.t SET n = n + 1 WHERE u = %d",
 				"UPDATE pg.t SET n = 2 WHERE k = %d IF n = 1",
-				"UPDATE pg.wide SET n = 1 WHERE k = 1 AND c = %d",
+				"UPDATE pg.wide USING UPSERT SET n = 1 WHERE k = 1 AND c = %d",
 			} {
 				s.beside(fmt.Sprintf(text, k), false, "<nil>")()
 			}

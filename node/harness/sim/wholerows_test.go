@@ -327,7 +327,8 @@ func (r *productRun) wholeRowsStep(s productStep) stepOutcome {
 	var events []changefeed.Event
 	position := "snapshot"
 	for _, statement := range []string{
-		"UPDATE stream.a SET v = 1, w = 1 WHERE p IN (1, 2) AND c IN (1, 2, 3)", "DELETE FROM stream.a WHERE p = 1 AND c > 1", s.text("then"),
+		"UPDATE stream.a USING UPSERT SET v = 1, w = 1 WHERE p IN (1, 2) AND c IN (1, 2, 3)",
+		"DELETE FROM stream.a WHERE p = 1 AND c > 1", s.text("then"),
 	} {
 		switch statement {
 		case "restart":
