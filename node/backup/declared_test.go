@@ -11,7 +11,7 @@ func TestRestoreIntoTablesWithOtherMissingValues(t *testing.T) {
 	c.exec("CREATE SCHEMA s", "CREATE TABLE s.t (k int PRIMARY KEY, v int)",
 		"INSERT INTO s.t (k) VALUES (1)", "INSERT INTO s.t (k) VALUES (2)",
 		"ALTER TABLE s.t ADD COLUMN d int DEFAULT 7, ADD COLUMN e text DEFAULT ''",
-		"UPDATE s.t SET d = null WHERE k = 2", "UPDATE s.t SET v = 3 WHERE k = 3",
+		"UPDATE s.t SET d = null WHERE k = 2", "UPDATE s.t USING UPSERT SET v = 3 WHERE k = 3",
 		"CREATE TABLE s.other (k int PRIMARY KEY, e text)", "ALTER TABLE s.other ADD COLUMN d int DEFAULT 8, ADD COLUMN v int DEFAULT 9")
 	c.mustCommand("backup", place)
 	for _, table := range []string{"s.created", "s.other"} {
