@@ -136,7 +136,7 @@ func TestWritersWaitForReservedRows(t *testing.T) {
 					{"UPDATE pg.t SET n = 1 WHERE k = $K IF n = 0", "True"},
 					{"INSERT INTO pg.wide (k, c) VALUES (1, $K) IF NOT EXISTS", "False"},
 					{"DELETE FROM pg.wide WHERE k = $K AND c > 0", "<nil>"},
-					{"UPDATE pg.t SET u = $K WHERE k = -1", "duplicate key"},
+					{"UPDATE pg.t USING UPSERT SET u = $K WHERE k = -1", "duplicate key"},
 					{chooseSQL + "DELETE FROM pg.parents WHERE k = $K", "still referenced"},
 					{chooseSQL + "INSERT INTO pg.t VALUES (-2, -2, $NEXT)", "not present"},
 					{"ALTER TABLE pg.wide WITH comment = '$K'", "<nil>"},
