@@ -98,7 +98,7 @@ func TestBatchHoldsUpOnlyItsRows(t *testing.T) {
 				chooseSQL + "INSERT INTO pg.t VALUES (%[1]d, %[1]d, 1, 0)",
 				chooseSQL + "UPDATE pg.t SET n = n + 1 WHERE u = %d",
 				"UPDATE pg.t SET n = 2 WHERE k = %d IF n = 1",
-				"UPDATE pg.wide SET n = 1 WHERE k = 1 AND c = %d",
+				"UPDATE pg.wide USING UPSERT SET n = 1 WHERE k = 1 AND c = %d",
 			} {
 				s.beside(fmt.Sprintf(text, k), false, "<nil>")()
 			}
@@ -136,7 +136,7 @@ func TestWritersWaitForReservedRows(t *testing.T) {
 					{"UPDATE pg.t SET n = 1 WHERE k = $K IF n = 0", "True"},
 					{"INSERT INTO pg.wide (k, c) VALUES (1, $K) IF NOT EXISTS", "False"},
 					{"DELETE FROM pg.wide WHERE k = $K AND c > 0", "<nil>"},
-					{"UPDATE pg.t SET u = $K WHERE k = -1", "duplicate key"},
+					{"UPDATE pg.t USING UPSERT SET u = $K WHERE k = -1", "duplicate key"},
 					{chooseSQL + "DELETE FROM pg.parents WHERE k = $K", "still referenced"},
 					{chooseSQL + "INSERT INTO pg.t VALUES (-2, -2, $NEXT)", "not present"},
 					{"ALTER TABLE pg.wide WITH comment = '$K'", "<nil>"},
