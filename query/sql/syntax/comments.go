@@ -31,12 +31,21 @@ func foreignComment(source string, from, to int) (at int, problem string) {
 			}
 			at += len(line)
 		case strings.HasPrefix(rest, "/*"):
-			at = len(source) - len(afterComment(rest))
+			comment := rest[:len(rest)-len(afterComment(rest))]
+			if isUnclosed(strings.TrimSuffix(comment[len("/*"):], "*/")) {
+				return at, "this comment contains /*, which begins another comment in SQL: close both, or remove it"
+			}
+			at += len(comment)
 		default:
 			at++
 		}
 	}
 	return 0, ""
+}
+
+// isUnclosed reports whether the inside of a comment opens another comment, and closes none.
+func isUnclosed(inner string) bool {
+	return strings.Contains(inner, "/*") && !strings.Contains(inner, "*/")
 }
 
 // pieceOf returns the statement from its first token to its last. If CheckComments would refuse the gap that follows,

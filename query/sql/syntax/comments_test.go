@@ -8,6 +8,8 @@ func TestCommentsThatHideText(t *testing.T) {
 		"DELETE FROM t WHERE v < 9 // 2 AND k = 1;":    true,
 		"DELETE FROM t WHERE v < 9 /**/ //2\n; SELECT": true,
 		"DELETE FROM t -- one\rWHERE k = 1;":           true,
+		"SELECT 1 /* a /* b */ + 1 -- */":              true,
+		"SELECT 1 /* a /* b */ c */ + 1":               false,
 		"// before\nSELECT 1; // after":                false,
 		"SELECT '//', $$//$$ /* // */ -- //\r\n, 1;":   false,
 	} {
