@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
@@ -303,7 +304,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	if err = l.checkCounters(); err != nil {
 		return nil, "", err
 	}
-	if err = l.fitUniqueIndexes(ctx, conn); err != nil {
+	if err = l.fitUniqueIndexes(ctx, conn, all); err != nil {
 		return nil, "", err
 	}
 	if err = l.readOptions(ctx, conn); err != nil {
@@ -336,10 +337,10 @@ func (l *loader) beginSource(all []column, made *design, hiddenKey string) (colu
 	switch {
 	case err != nil:
 	case l.drawsKey:
-		columns = l.source.numbered(column{hiddenKey, "partition_key", 0})
+		columns = l.source.numbered(column{name: hiddenKey, kind: "partition_key"})
 	case made != nil && made.number != "":
 		l.numbered = true
-		columns = l.source.numbered(column{made.number, "partition_key", 0})
+		columns = l.source.numbered(column{name: made.number, kind: "partition_key"})
 	}
 	return columns, header, err
 }
@@ -375,7 +376,7 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s into %s: %w", l.in.Name, l.name, err)
 	}
-	l.stmt = newStatement(l.keyspace, l.table, made.storedColumns(columns), l.o.TTL, false)
+	l.stmt = l.newStatement(made.storedColumns(columns), l.o.TTL, false)
 	if l.apart != nil && l.apart.takesAll() {
 		l.stmt = &statement{columns: columns, types: l.apart.typesOf(columns), cql: l.idleStatement(all)}
 		p, err = conn.Prepare(ctx, l.stmt.cql)
@@ -412,21 +413,16 @@ func (l *loader) prepareOn(ctx context.Context, conn Conn, addr string) (others 
 	return l.findHosts(ctx, conn, addr, all), p, nil
 }
 
-// allowOverwrites returns the prepared INSERT p, or for a strict table the same with USING UPSERT. A row is sent again
-// after a timeout, and the last line of a key wins.
+// allowOverwrites returns the prepared INSERT p of a table that the load has created, or another if its keyspace has
+// made that table strict.
 func (l *loader) allowOverwrites(ctx context.Context, conn Conn, p *wire.Prepared) (*wire.Prepared, error) {
-	if l.stmt.conditional || l.apart != nil && l.apart.takesAll() {
+	if !l.o.Create || l.stmt.conditional {
 		return p, nil
 	}
-	if l.o.Create { // Its keyspace may have made the table transactional.
-		if err := l.readOptions(ctx, conn); err != nil {
-			return nil, err
-		}
+	if err := l.readOptions(ctx, conn); err != nil || !l.strict {
+		return p, err
 	}
-	if !l.strict || !l.transactional {
-		return p, nil
-	}
-	l.stmt.cql += " AND UPSERT"
+	l.stmt.cql = l.newStatement(l.stmt.columns, l.o.TTL, false).cql
 	return conn.Prepare(ctx, l.stmt.cql)
 }
 
@@ -478,7 +474,7 @@ func (l *loader) prepareStatement(ctx context.Context, conn Conn) (*wire.Prepare
 	if err := l.stmt.adopt(p); err != nil || l.stmt.conditional || !l.keyMayExist() {
 		return p, err
 	}
-	l.stmt = newStatement(l.keyspace, l.table, l.stmt.columns, l.o.TTL, true)
+	l.stmt = l.newStatement(l.stmt.columns, l.o.TTL, true)
 	return l.prepareStatement(ctx, conn)
 }
 
@@ -513,13 +509,22 @@ var (
 	uniqueInFlight    = sizes.Vary("load.uniqueInFlight", 128, 1)
 )
 
-// fitUniqueIndexes lowers the bounds of requests if the table has unique indexes.
-func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn) error {
-	options, err := schemaMapKeys(ctx, conn, "SELECT options FROM system_schema.indexes", l.keyspace, l.table, "indexes")
+// fitUniqueIndexes lowers the bounds of requests if the table has unique indexes, and marks their columns.
+func (l *loader) fitUniqueIndexes(ctx context.Context, conn Conn, columns []column) error {
+	indexes, err := schemaMaps(ctx, conn, "SELECT options FROM system_schema.indexes", l.keyspace, l.table, "indexes")
 	if err != nil {
 		return err
 	}
-	uniques := len(slices.DeleteFunc(options, func(name string) bool { return name != "unique" }))
+	uniques := 0
+	for _, options := range indexes {
+		if _, unique := options["unique"]; !unique {
+			continue
+		}
+		uniques++
+		for i, c := range columns {
+			columns[i].unique = c.unique || strings.Contains(", "+options["target"]+", ", ", "+types.QuoteName(c.name)+", ")
+		}
+	}
 	if uniques > 0 {
 		l.o.BatchRows = min(l.o.BatchRows, max(1, uniqueBatchValues/uniques))
 		l.o.InFlight = min(l.o.InFlight, uniqueInFlight)
