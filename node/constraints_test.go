@@ -61,6 +61,9 @@ func TestRightsOfConstraints(t *testing.T) {
 				t.Errorf("with %q, %s: got %v", given, c.statement, err)
 			}
 		}
+		if c.statement == "CREATE DATABASE blog" { // its owner can't be dropped
+			r.must(r.sqlAs("admin", r.password).Exec(t.Context(), "ALTER DATABASE blog OWNER TO admin").Close())
+		}
 	}
 }
 

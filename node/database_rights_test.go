@@ -91,7 +91,7 @@ func TestUnsetValueCannotProbeAMask(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	insert, err := c.Prepare(t.Context(), "INSERT INTO d.t (k, pin, n) VALUES (1, ?, ?)")
+	insert, err := c.Prepare(t.Context(), "INSERT INTO d.t (k, pin, n) VALUES (1, ?, ?) USING UPSERT")
 	if err != nil {
 		t.Fatal(err)
 	}
