@@ -109,10 +109,17 @@ func TestRestoreNamesThePossibleTimesOfALogThatWasNotKept(t *testing.T) {
 	at := nowText()
 	c.exec("DROP TABLE ks.unkept", "DROP TABLE ks.cleared")
 	has, err := remote.Get[api.Snapshots](t.Context(), c.remote(), "/v1/snapshots")
-	if err != nil || len(has.Snapshots) != 1 || has.Snapshots[0].Expires.IsZero() {
-		t.Fatalf("the node has the snapshots %+v: %v", has.Snapshots, err)
+	must(t, err)
+	var kept []string
+	for _, s := range has.Snapshots {
+		if kept = append(kept, s.Tables...); s.Expires.IsZero() {
+			t.Errorf("the snapshot %s does not expire", s.Name)
+		}
+		must(t, c.remote().Call(t.Context(), http.MethodDelete, "/v1/snapshots/"+s.Name, nil, nil))
 	}
-	must(t, c.remote().Call(t.Context(), http.MethodDelete, "/v1/snapshots/"+has.Snapshots[0].Name, nil, nil))
+	if got := fmt.Sprint(kept); got != "[ks.cleared ks.cleared$log]" {
+		t.Fatalf("the node has snapshots of %s", got)
+	}
 	c.archive(d)
 	for _, table := range []string{"ks.unkept", "ks.cleared"} {
 		_, err = c.restoreTo(d, at, "no", table)
