@@ -28,8 +28,6 @@ type Statement struct {
 	Client         dialect.Client
 	Hints          []*types.Type // the types that the client has declared for bind parameters
 	SQLDisabled    bool
-
-	ambiguous error // see decide
 }
 
 // Plan plans the statement, and gives the plan the client's rules. A SQL session's parameters $1, $2 are named p1, p2.
@@ -153,6 +151,9 @@ func (st *Statement) asCQL(text string) (*plan.Plan, error) {
 	names := st.names()
 	names.Written, names.Decide = true, st.decide
 	p, err := plan.Prepare(parsed, names, st.Keyspace)
+	if err == nil {
+		err = st.checkCollectionAverages(p)
+	}
 	if err != nil {
 		return nil, err
 	}

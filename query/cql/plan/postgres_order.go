@@ -59,6 +59,8 @@ func (r *Relation) differsInPostgres(t *schema.Table, col *schema.Column) bool {
 		case col.Type.Kind == types.Float && isLiteral: // PostgreSQL compares a real with a literal as a double
 			f, err := strconv.ParseFloat(number.Text, 64)
 			return err == nil && !math.IsNaN(f) && float64(float32(f)) != f
+		case col.Type.Kind == types.Float:
+			return isComputedConstant(e)
 		case col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey: // 1.0 and 1.00 have different tokens
 			return isLiteral || !t.IsCounter() && !isDecimalBytes(e) // SQL, too, writes to a counter by its key's bytes
 		}
