@@ -46,4 +46,9 @@ func TestAnInsertTellsKeysApartAsStorageDoes(t *testing.T) {
 	c.want(fmt.Sprintf(insert, "(2.0, 2.00, 0, 2)"), "21000")
 	c.want(fmt.Sprintf(insert, "(2.00, 2.0, 0, 2), (2.0, 2.0, '-0'::float8, 3)"), "INSERT")
 	c.want("SELECT string_agg(v::text, ' ' ORDER BY v) FROM t", "1 2 3")
+
+	c.cql("ALTER TABLE ks.t ADD s int STATIC", "ok")
+	const statics = "INSERT INTO t (k, c, f, s) SELECT * FROM (VALUES (3.0, 1, 0, 1), (%s, 2, 0, 2)) v"
+	c.want(fmt.Sprintf(statics, "3.0"), "21000")
+	c.want(fmt.Sprintf(statics, "3.00"), "INSERT")
 }

@@ -43,18 +43,24 @@ func (b *writeBinder) findEqualKeys(given int) {
 // findMixedStatics sets Mixed to the partitions to which the rows of an INSERT give different static values.
 func (b *writeBinder) findMixedStatics(given int) {
 	s := b.w.Blind
-	var keys, statics []*eval.Expr
+	var keys, stored, statics []*eval.Expr
 	hasList := false
 	for i, c := range s.Columns {
 		switch {
 		case c.Kind == schema.PartitionKey && (i < given || !plan.IsNumberedKey(b.t, c)):
+<<<<<<< HEAD
 			keys = append(keys, asStored(c, s.Values[i]))
+||||||| merged common ancestors
+			keys = append(keys, s.Values[i])
+=======
+			keys, stored = append(keys, s.Values[i]), append(stored, asStored(c, s.Values[i]))
+>>>>>>> mendq
 		case c.Kind == schema.Static && i < given:
 			statics, hasList = append(statics, s.Values[i]), hasList || isGrowingList(c)
 		}
 	}
 	if statics != nil && len(keys) == len(b.t.PartitionKey) && len(b.st.Values) != 1 && !eval.AnyEffects(keys...) {
-		b.w.Mixed = b.differing(keys, statics, hasList)
+		b.w.Mixed = b.differing(stored, statics, hasList)
 	}
 }
 
