@@ -48,13 +48,7 @@ func (b *writeBinder) findMixedStatics(given int) {
 	for i, c := range s.Columns {
 		switch {
 		case c.Kind == schema.PartitionKey && (i < given || !plan.IsNumberedKey(b.t, c)):
-<<<<<<< HEAD
-			keys = append(keys, asStored(c, s.Values[i]))
-||||||| merged common ancestors
-			keys = append(keys, s.Values[i])
-=======
 			keys, stored = append(keys, s.Values[i]), append(stored, asStored(c, s.Values[i]))
->>>>>>> mendq
 		case c.Kind == schema.Static && i < given:
 			statics, hasList = append(statics, s.Values[i]), hasList || isGrowingList(c)
 		}
