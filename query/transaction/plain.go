@@ -197,7 +197,7 @@ func errLockedAndPlain(t *schema.Table) error {
 
 // makeTransactional is the advice that ends the refusals of a plain table.
 func makeTransactional(t *schema.Table) string {
-	if lacksLayers(t) {
+	if t.Supports(schema.TraitTransactional) != nil {
 		return "keep these rows in a transactional table"
 	}
 	return "first run ALTER TABLE " + t.QuotedName() + " WITH transactional_mode = 'mixed_reads'"

@@ -87,6 +87,12 @@ var hints = []hint{
 			own.idle = nil // a session whose transaction has failed is closed
 			return own.sql("BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT * FROM " + s.nameOf(tb) + " FOR UPDATE; COMMIT")
 		}},
+	{name: "readandwrite", needs: schema.TraitTransactional, sources: []string{"first run ALTER TABLE"},
+		request: func(s site, tb *table) error {
+			own := *s.user
+			own.idle = nil
+			return own.sql(fmt.Sprintf("BEGIN; SELECT * FROM %s; DELETE FROM %[1]s; ROLLBACK", s.nameOf(tb)))
+		}},
 	{name: "cqlpast", needs: schema.TraitHistory, native: true, request: func(s site, tb *table) error {
 		return s.user.cql(tb.format("SELECT * FROM {table} AS OF SYSTEM TIME '%s'", now()))
 	}},

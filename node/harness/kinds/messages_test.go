@@ -88,6 +88,10 @@ var unfollowed = map[string][]string{
 	"it requires a backup of an earlier release": {"To begin a change log, run ALTER TABLE"},
 	"it requires an interrupted statement":       {"is read-only while ADD PRIMARY KEY copies its rows"},
 	"it is about one kind of table":              {"has transactional_mode = 'off', which rules out"},
+
+	"TestAGeneratedKeyReplacesNoRow follows it":                   {"ADVANCE SEQUENCES, and insert again"},
+	"TestOnlySuperusersReadWhatWasLoggedForRecovery follows it":   {"which serves point-in-time recovery"},
+	"TestUndropNamesTheForeignKeysThatACascadeDropped follows it": {"no longer has its foreign key"},
 }
 
 // namesCommand matches advice that names a command, and the words of the command line that follow.
