@@ -78,26 +78,21 @@ func (m *migration) definition(t *cells.Table, c cells.Column, intoSQL bool) str
 	return text
 }
 
-// addedDefinition is definition for ALTER TABLE … ADD, which takes no default, and whose column is null in the
-// existing rows until they are imported again.
-func (m *migration) addedDefinition(t *cells.Table, c cells.Column, intoSQL bool) string {
+// addColumn adds a column of the source to the target. It is null in the existing rows until they are imported again.
+// So it gets no default, and if the target has rows, it cannot be NOT NULL yet.
+func (m *migration) addColumn(ctx context.Context, t *cells.Table, c cells.Column, intoSQL bool) error {
 	if c.Declared.Default != "" {
 		m.note("%s: the column %s was added without its default %s: set it with ALTER TABLE … SET DEFAULT", t, c.Name, c.Declared.Default)
 		c.Declared.Default = ""
 	}
-	return m.definition(t, c, intoSQL)
-}
-
-// addColumn adds a column of the source to the target. If that has rows, the column cannot be NOT NULL yet.
-func (m *migration) addColumn(ctx context.Context, t *cells.Table, c cells.Column, intoSQL bool) error {
 	alter := "ALTER TABLE " + t.String() + " ADD "
-	_, err := m.to.Exec(ctx, alter+m.addedDefinition(t, c, intoSQL))
+	_, err := m.to.Exec(ctx, alter+m.definition(t, c, intoSQL))
 	if refusal, ok := errors.AsType[*wire.Error](err); !ok || refusal.Code != wire.CodeInvalid || c.Declared.Checks == "" {
 		return err
 	}
 	checks := c.Declared.Checks
 	c.Declared.Checks = ""
-	if _, err = m.to.Exec(ctx, alter+m.addedDefinition(t, c, intoSQL)); err == nil {
+	if _, err = m.to.Exec(ctx, alter+m.definition(t, c, intoSQL)); err == nil {
 		m.note("%s: the column %s was added without its constraint %s: after the import, set it with ALTER TABLE … "+
 			"SET NOT NULL or ADD CHECK", t, c.Name, checks)
 	}

@@ -96,7 +96,7 @@ func (m *migration) readFiles(ctx context.Context, s *snapshot) error {
 		return nil
 	}
 	if t.HasLists() && len(rows) > 0 {
-		if err := m.checkLists(ctx, t, s); err != nil {
+		if err := (listCheck{m, t}).files(ctx, s); err != nil {
 			return fmt.Errorf("%s: %w", t, err)
 		}
 	}

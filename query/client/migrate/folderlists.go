@@ -11,10 +11,16 @@ import (
 
 // CQL can't name the place of a list's element, so the files' list can't be merged with another one in the table.
 
-// checkLists refuses files whose lists would replace elements of the table that the files don't delete, or would be
+// listCheck compares the lists of a snapshot with those of its table.
+type listCheck struct {
+	m *migration
+	t *source
+}
+
+// files refuses files whose lists would replace elements of the table that the files don't delete, or would be
 // left out beside newer ones. It writes nothing.
-func (m *migration) checkLists(ctx context.Context, t *source, s *snapshot) error {
-	files, err := s.merge(t.Table)
+func (l listCheck) files(ctx context.Context, s *snapshot) error {
+	files, err := s.merge(l.t.Table)
 	if err != nil {
 		return err
 	}
@@ -27,15 +33,15 @@ func (m *migration) checkLists(ctx context.Context, t *source, s *snapshot) erro
 		if e.row == nil {
 			continue
 		}
-		if err := m.checkListsOfRow(ctx, t, e); err != nil {
+		if err := l.row(ctx, e); err != nil {
 			return err
 		}
 	}
 }
 
-func (m *migration) checkListsOfRow(ctx context.Context, t *source, e *entry) error {
-	now := time.Now().Unix()
-	want := m.liveRow(t.Table, e, now)
+func (l listCheck) row(ctx context.Context, e *entry) error {
+	t, now := l.t, time.Now().Unix()
+	want := l.m.liveRow(t.Table, e, now)
 	if want == nil || !slices.ContainsFunc(want.Cells, func(c cells.Cell) bool { return isList(t.Columns[c.Column].Type) }) {
 		return nil
 	}
@@ -57,7 +63,7 @@ func (m *migration) checkListsOfRow(ctx context.Context, t *source, e *entry) er
 		ofOthers := func(c cells.Cell) bool { return c.Column != i || c.Time <= covered }
 		inFiles := slices.DeleteFunc(slices.Clone(want.Cells), func(c cells.Cell) bool { return c.Column != i })
 		inTable := slices.DeleteFunc(slices.Clone(have.Cells), ofOthers)
-		if m.losesElements(inFiles, inTable, tombstones, want.Newest()) {
+		if l.losesElements(inFiles, inTable, tombstones, want.Newest()) {
 			return fmt.Errorf("a row has other elements in the list %s than in the files, and the two lists cannot be "+
 				"merged. No row of the table was changed: TRUNCATE it, and import the newest files of all nodes together", column.Name)
 		}
@@ -67,7 +73,7 @@ func (m *migration) checkListsOfRow(ctx context.Context, t *source, e *entry) er
 
 // losesElements reports whether an element of either list would be missing after the import, although the files have no
 // tombstone for it. The import replaces the table's list, unless that has further elements that are newer than newest.
-func (m *migration) losesElements(inFiles, inTable []cells.Cell, tombstones []int64, newest int64) bool {
+func (l listCheck) losesElements(inFiles, inTable []cells.Cell, tombstones []int64, newest int64) bool {
 	if len(inFiles) == 0 {
 		return false
 	}
@@ -76,7 +82,7 @@ func (m *migration) losesElements(inFiles, inTable []cells.Cell, tombstones []in
 		time  int64
 	}
 	elementOf := func(c cells.Cell) element {
-		if m.o.Future == ClampFuture { // each run clamps to another time
+		if l.m.o.Future == ClampFuture { // each run clamps to another time
 			return element{value: string(c.Value)}
 		}
 		return element{string(c.Value), c.Time}
