@@ -225,7 +225,7 @@ func (o optionCase) checkCreate(t *testing.T) {
 		}
 		return got
 	}
-	plain := check(o.create("", o.name+" = "+o.value, false), inSchema && o.client.speaksSQL && o.name == schema.OptionOrdered)
+	plain := check(o.create("", o.name+" = "+o.value, false), inSchema && o.name != "additional_write_policy")
 	if _, kept := plain.Options.Given()[o.name]; kept == o.noEffect {
 		t.Errorf("the sample made %s", plain.Create(false))
 	}
@@ -276,7 +276,8 @@ func TestOptionsBesideDefaultsAndConstraints(t *testing.T) {
 	const create, overwrites = "CREATE TABLE s.t ", "an INSERT of an existing key overwrites the row"
 	for _, c := range []struct{ statements, want string }{ // want is in the error, a notice or the description
 		{create + "(k int PRIMARY KEY) WITH (memory)", overwrites + ". Transactions are not supported on memory tables"},
-		{create + "(k int PRIMARY KEY) WITH comment = 'c'", "CQL's own syntax: " + overwrites},
+		{create + "(k int PRIMARY KEY) WITH comment = 'c'", "transactional_mode = 'mixed_reads'"},
+		{create + "(k int PRIMARY KEY) WITH additional_write_policy = '99p'", "that it is made from: " + overwrites},
 		{create + "(k int PRIMARY KEY, v text UNIQUE) WITH (memory)", "not supported on memory tables (SQLSTATE"},
 		{create + "(k int PRIMARY KEY, v text UNIQUE) WITH (transactional_mode = off)", "must stay transactional"},
 		{create + "(k numeric PRIMARY KEY) WITH (transactional_mode = 'full')", "index t_pkey"},

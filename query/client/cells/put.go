@@ -160,8 +160,8 @@ func (w *Writer) insertWithKeys(keys int) string {
 	for _, i := range w.simple {
 		names = append(names, types.QuoteName(w.t.Columns[i].Name))
 	}
-	return "INSERT INTO " + w.t.String() + " (" + strings.Join(names, ", ") + ") VALUES (?" +
-		strings.Repeat(", ?", len(names)-1) + ")" + w.t.using("TIMESTAMP ? AND TTL ?")
+	return "INSERT INTO " + w.t.String() + " (" + strings.Join(names, ", ") + ") VALUES (" +
+		strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", ") + ")" + w.t.using("TIMESTAMP ? AND TTL ?")
 }
 
 func (s stamp) bind(values [][]byte, now int64) {
