@@ -19,6 +19,12 @@ import (
 // cqlRoutes name no database.
 var cqlRoutes = []route{
 	{"shell_literal", func(t *trial) {
+		switch t.in { // A constant has the value that PostgreSQL gives it.
+		case inSchema:
+			t.becomes = map[string]string{"-0": "0"}
+		case inDatabase:
+			t.becomes = map[string]string{"-0": "0", "'01:02:03.123456789'": "'01:02:03.123457000'"}
+		}
 		t.writeEach(t.samples, func(table string, s *sample) error {
 			_, err := t.shell("csv", insert(table, s, string(s.of.AppendLiteral(nil, s.value))))
 			return err

@@ -57,6 +57,7 @@ type trial struct {
 	*fixture
 	route   string
 	refused map[*sample]bool
+	becomes map[string]string // the literals that the route reads as other ones
 }
 
 // TestEveryTypeThroughEveryInterface uses edge values, in a keyspace, a schema and a database.
@@ -81,7 +82,7 @@ func TestEveryTypeThroughEveryInterface(t *testing.T) {
 		for _, r := range routes(in) {
 			unfinished++
 			t.Run(string(in)+"/"+r.name, func(t *testing.T) {
-				tr := &trial{t, f, r.name, map[*sample]bool{}}
+				tr := &trial{T: t, fixture: f, route: r.name, refused: map[*sample]bool{}}
 				r.run(tr)
 				for s := range tr.refused {
 					refusals[fmt.Sprintf("%s %s:", in, s)] += " " + r.name
@@ -236,6 +237,9 @@ func (t *trial) expectTable(driver *wire.Client, table string, samples []*sample
 // expect compares a decoded value with its sample. It compares literals, since NaN has several encodings.
 func (t *trial) expect(s *sample, value []byte, err error) {
 	got, want := s.of.AppendLiteral(nil, value), s.of.AppendLiteral(nil, s.value)
+	if other, ok := t.becomes[string(want)]; ok {
+		want = []byte(other)
+	}
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%s has become %q (%v), want %q", s, got, err, want)
 	}
