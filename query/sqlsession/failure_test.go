@@ -30,7 +30,8 @@ func TestAnInterruptionHidesNoWrite(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(sqlstate.Errorf(test.cause, "interrupted"))
-		c := &Connection{block: block{explicit: test.inBlock}}
+		c := &Connection{}
+		c.data.Block, c.data.Alone = test.inBlock, true
 		if got := StateOf(c.failureOf(ctx, test.plan, test.err)); got != test.want {
 			t.Errorf("case %d: got %s, want %s", i, got, test.want)
 		}

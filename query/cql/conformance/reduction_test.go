@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/exec"
+	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
@@ -140,7 +141,11 @@ func (c *comparison) differingReplicas(statics bool) {
 		want := c.without(fault.Shortcuts, slow)
 		for s.node = range c.nodes { // one of them is no replica, and the first meets the differences
 			s.node = (s.node + slow.node) % len(c.nodes)
-			if got, err := c.ask(&s); err != nil || !slices.Equal(got, want) {
+			got, err := c.ask(&s)
+			if sqlstate.Of(err) == sqlstate.NumericValueOutOfRange { // a sum may overflow, and then does in both
+				got, err = []string{"error " + err.Error()}, nil
+			}
+			if err != nil || !slices.Equal(got, want) {
 				c.t.Fatalf("seed %d: %+v: %v\nfast %.600s\nslow %.600s",
 					c.seed, s, err, fmt.Sprint(got), fmt.Sprint(want))
 			}

@@ -40,7 +40,7 @@ func (c *comparison) askSQL(text string) string {
 	if err == nil {
 		return fmt.Sprintf("%q", rowsOf(res, false))
 	}
-	if !strings.HasPrefix(sqlstate.Of(err), "2") { // only values may be wrong
+	if !strings.HasPrefix(sqlstate.Of(err), "2") && sqlstate.Of(err) != "42P08" { // only values may be wrong, or ambiguous
 		c.t.Errorf("%s: %s %v", text, sqlstate.Of(err), err)
 	}
 	return sqlstate.Of(err)

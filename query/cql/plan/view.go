@@ -17,10 +17,10 @@ func (c *compiler) createView(ch *Change, st *cql.CreateView) error {
 		return err
 	}
 	from := st.Select.Table
-	switch from.Keyspace = cmp.Or(from.Keyspace, ch.Keyspace); {
+	switch from.Keyspace = cmp.Or(from.Keyspace, st.View.Table.Keyspace); {
 	case len(c.plan.Markers) > 0:
 		return at(st, "Bind variables are not allowed in CREATE MATERIALIZED VIEW statements")
-	case from.Keyspace != ch.Keyspace:
+	case cmp.Or(c.schema.written(from.Keyspace), c.schema.Resolve(c.keyspace, from.Name)) != ch.Keyspace:
 		return at(from, "Cannot create a materialized view on a table in a different keyspace")
 	case st.View.CompactStorage:
 		return at(st, "Cannot use 'COMPACT STORAGE' when defining a materialized view")

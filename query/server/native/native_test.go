@@ -62,7 +62,7 @@ func TestAllModes(t *testing.T) {
 		}
 		want := query.Params{
 			Values: sent.Values, Unset: sent.Unset, Names: sent.Names, Level: consistency.Quorum, Serial: consistency.LocalSerial, PageSize: 7,
-			PageState: sent.PageState, Timestamp: 5, Trace: true,
+			PageState: sent.PageState, Timestamp: 5, Trace: true, FromDriver: true,
 		}
 		if o.Version == wire.V5 {
 			want.Keyspace, want.HasNow, want.NowSeconds = "v5ks", true, 6

@@ -22,7 +22,7 @@ func TestParameterOfCQLAcceptsATimeOrMicroseconds(t *testing.T) {
 		{types.AppendInt64(nil, want), pgtype.Int8OID, pgproto3.BinaryFormat},
 		{types.AppendInt64(nil, 7), pgtype.TimestamptzOID, pgproto3.BinaryFormat},
 	} {
-		got, err := decodeIn(p.value, p.oid, p.format, types.MicrosType, eval.InputOf(nil))
+		got, err := decodeIn(p.value, p.oid, p.format, types.MicrosType, eval.InputOf(nil, 0))
 		if err != nil || types.Int64(got) != want {
 			t.Errorf("%q of type %d is read as %x, %v", p.value, p.oid, got, err)
 		}

@@ -30,7 +30,7 @@ func TestDecodedParameterOutlivesItsMessage(t *testing.T) {
 		{types.AppendInt64(nil, 7), pgtype.Int8OID, types.BigintType},
 	} {
 		message := bytes.Clone(p.value)
-		got, err := decodeIn(message, p.oid, pgproto3.BinaryFormat, p.to, eval.InputOf(nil))
+		got, err := decodeIn(message, p.oid, pgproto3.BinaryFormat, p.to, eval.InputOf(nil, 0))
 		clear(message)
 		if err != nil || !bytes.Equal(got, p.value) {
 			t.Errorf("%q of type %d became %q, %v", p.value, p.oid, got, err)

@@ -163,9 +163,9 @@ var ownerScripts = map[string]string{
 		cql: UPDATE grants.pay USING TIMESTAMP 1 SET salary = 999, bonus = 600 WHERE id = 1 => UNMASK
 		cql: UPDATE grants.pay USING TIMESTAMP 1 SET salary = 999, bonus = 400 WHERE id = 1 => UNMASK
 		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 9, 1) USING TIMESTAMP 5
-		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 9, 1) USING TIMESTAMP 5
-		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 8, 2) USING TIMESTAMP 4
-		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 0, 2) USING TIMESTAMP 5 => UNMASK
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 9, 1) USING TIMESTAMP 5 AND UPSERT
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 8, 2) USING TIMESTAMP 4 AND UPSERT
+		cql: INSERT INTO grants.pay (id, salary, bonus) VALUES (2, 0, 2) USING TIMESTAMP 5 AND UPSERT => UNMASK
 		bob: UPDATE pay SET salary = 7, bonus = 3; UPDATE pay SET salary = 8, bonus = 4`,
 	"each write inside WITH requires its own privilege": `
 		admin: CREATE TABLE queue (id int PRIMARY KEY); GRANT SELECT, INSERT ON queue TO bob; GRANT SELECT, DELETE ON queue TO cat

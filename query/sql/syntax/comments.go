@@ -5,7 +5,7 @@ import "strings"
 // CheckComments refuses a statement in which a comment of CQL hides text that PostgreSQL would read. Comments before
 // the first token and after a semicolon hide no part of the statement.
 func CheckComments(source string) *Error {
-	if !strings.Contains(source, "//") && !strings.Contains(source, "\r") {
+	if !strings.Contains(source, "//") && !strings.Contains(source, "\r") && strings.Count(source, "/*") < 2 {
 		return nil
 	}
 	for last := scan(source, 0); last.kind != end; {
