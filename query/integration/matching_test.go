@@ -66,7 +66,7 @@ func TestADatabaseComparesAsPostgreSQLInCQL(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k numeric, c uuid, r real, s text, PRIMARY KEY (k, c)); " +
 		"INSERT INTO t VALUES (1.00, '" + early + "', 0.1, 'Ann'), (1.00, '" + late + "', 0.5, 'ann')")
-	c.cql("SELECT s FROM t WHERE k = 1.0 ORDER BY c LIMIT 1", "ann")
+	c.cql("SELECT s FROM t WHERE k = 1.0 ORDER BY c LIMIT 1 ALLOW FILTERING", "ann")
 	c.cql("SELECT s FROM t WHERE c > "+late+" ALLOW FILTERING", "Ann")
 	c.cql("SELECT count(*) FROM t WHERE r = 0.1 ALLOW FILTERING", "0")
 	c.cql("SELECT count(*) FROM t WHERE r = 0.05 + 0.05 ALLOW FILTERING", "0")
