@@ -78,7 +78,7 @@ func TestTheKeyspaceDecidesWhatCreateTableAsMeans(t *testing.T) {
 		c.refuses(fmt.Sprintf("CREATE TABLE %s.a"+query, keyspace, 1), nil, "already exist")
 		c.refuses(fmt.Sprintf("CREATE TABLE %s.b"+query, keyspace, 0), nil, "by zero")
 		transactional, undone := c.tableNamed(keyspace, "a").Transactional(), c.tableNamed(keyspace, "b") == nil
-		if want := keyspace == "s"; transactional != want || undone != want {
+		if transactional != (keyspace == "s") || !undone {
 			t.Errorf("%s: transactional is %v, and undone is %v", keyspace, transactional, undone)
 		}
 	}

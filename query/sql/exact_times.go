@@ -77,7 +77,7 @@ func (b *binder) roundsBounds(e *eval.Expr) bool {
 		return false
 	}
 	for _, s := range b.Scans {
-		i := slices.IndexFunc(s.Selectors, func(c Selector) bool { return c.Expr.Equal(e) })
+		i := slices.IndexFunc(s.Selectors, func(c Selector) bool { return c.Equal(e) })
 		if i >= 0 {
 			c, ok := s.Table.Column(s.Selectors[i].Name)
 			return !ok || !plan.DeclaresPrecision(c)
