@@ -39,7 +39,7 @@ func TestOrderOfKeysInBothLanguages(t *testing.T) {
 	s.wantRows("SELECT n FROM t WHERE p = 1 ORDER BY u", "0; 1; 2")
 	s.must("SET language = 'sql'")
 	s.wantState("SELECT n FROM t WHERE p = 1 AND u < "+early, "0A000")
-	s.wantRows("SELECT n FROM t WHERE p = 1 AND u IS NOT NULL AND u < "+early, "2")
+	s.wantRows("SELECT n FROM t WHERE p = 1 AND u IS NOT NULL AND u::uuid < "+early, "2")
 }
 
 func TestBindParametersAndCopyCompareAsSQL(t *testing.T) {
