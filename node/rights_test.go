@@ -150,6 +150,7 @@ func portalPager(r rights, statement string) func() string {
 	front.Send(&pgproto3.Bind{})
 	return func() (page string) {
 		front.Send(&pgproto3.Execute{MaxRows: 2})
+		front.Send(&pgproto3.Flush{})
 		r.must(front.Flush())
 		for {
 			m, err := front.Receive()
