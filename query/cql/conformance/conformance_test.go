@@ -273,10 +273,11 @@ func play(t *testing.T, s *Step, got []string, rows map[string]bool) {
 }
 
 // withAnySizes returns an answer without what depends on internal sizes: how many tombstones were read one by one,
-// and the order of SQL's rows without ORDER BY.
+// whether a scan costs less than an index, and the order of SQL's rows without ORDER BY.
 func withAnySizes(s *Step, answer []string) []string {
 	answer = slices.DeleteFunc(slices.Clone(answer), func(line string) bool {
-		return strings.HasSuffix(line, "(see tombstone_warn_threshold)")
+		return strings.HasSuffix(line, "(see tombstone_warn_threshold)") ||
+			strings.HasPrefix(line, "warning: This query scans the whole table ")
 	})
 	isSQL := slices.ContainsFunc(answer, func(line string) bool { return strings.HasPrefix(line, ".: ") }) // no table
 	if isSQL && !strings.Contains(strings.ToUpper(s.Statement), "ORDER BY") {
