@@ -243,15 +243,13 @@ func (c *partCopy) fallBack(ctx context.Context) {
 
 // salvage replaces the part's files by those of a store that has only its sound rows. Most files stay the same.
 func (c *partCopy) salvage(ctx context.Context) (err error) {
-	u := unpacked{part: c.part, store: c.store, fs: disk.Real()}
+	u := unpacked{part: c.part, store: c.store}
 	if u.dir, err = os.MkdirTemp(c.scratch, "nodedb-salvage-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(u.dir)) }()
-	if destination.IsSealed(c.store) {
-		if u.fs, err = encryptedScratch(ctx, u.dir); err != nil {
-			return err
-		}
+	if u.fs, err = c.scratchFS(ctx, u.dir); err != nil {
+		return err
 	}
 	c.meter.begin("salvaging the files of "+c.part.Address, 0)
 	if err := u.fetchAll(ctx, c.meter); err != nil {
@@ -296,8 +294,11 @@ func (c *partCopy) replaceFiles(ctx context.Context, fs disk.FS, dir string) err
 	return nil
 }
 
-// encryptedScratch returns a file system for a new folder, with a key that is stored nowhere.
-func encryptedScratch(ctx context.Context, dir string) (disk.FS, error) {
+// scratchFS returns a file system for a new folder. For an encrypted backup it has a key that is stored nowhere.
+func (c *partCopy) scratchFS(ctx context.Context, dir string) (disk.FS, error) {
+	if !destination.IsSealed(c.store) {
+		return disk.Real(), nil
+	}
 	var secret [32]byte
 	_, _ = rand.Read(secret[:]) // it never fails
 	keys, err := crypt.ParseKeys(hex.EncodeToString(secret[:]))

@@ -40,15 +40,13 @@ var errNotTrimmed = errors.New("the rows of other tables cannot be removed")
 
 // trim stores new files in place of those that have something of other tables. read copies a file of the part.
 func (c *partCopy) trim(ctx context.Context, read func(*object, io.Writer) error) (err error) {
-	t := &trimming{partCopy: c, fs: disk.Real(), read: read}
+	t := &trimming{partCopy: c, read: read}
 	if t.dir, err = os.MkdirTemp(c.scratch, "nodedb-trim-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(t.dir)) }()
-	if destination.IsSealed(c.store) {
-		if t.fs, err = encryptedScratch(ctx, t.dir); err != nil {
-			return err
-		}
+	if t.fs, err = c.scratchFS(ctx, t.dir); err != nil {
+		return err
 	}
 	unchanged, err := t.run(ctx)
 	if failed := errors.Join(t.failed, context.Cause(ctx)); failed != nil {
