@@ -35,6 +35,28 @@ func TestAnIntegerOverflowIsAnError(t *testing.T) {
 	c.cql("SELECT n FROM ks.c WHERE k = 1", "9223372036854775806")
 }
 
+func TestAFloatingPointOverflowIsAnError(t *testing.T) {
+	c := startMatching(t, `CREATE TABLE ks.t (k int, c int, f float, d double, PRIMARY KEY (k, c));
+		INSERT INTO ks.t (k, c, f, d) VALUES (1, 1, 3e38, 1.7e308); INSERT INTO ks.t (k, c, f, d) VALUES (1, 2, 3e38, 1.7e308);
+		INSERT INTO ks.t (k, c, f, d) VALUES (2, 1, 3e38, 1.7e308); INSERT INTO ks.t (k, c, f, d) VALUES (2, 2, 3e38, 1.7e308);
+		INSERT INTO ks.t (k, c, f, d) VALUES (2, 3, Infinity, -Infinity)`)
+	const overflows = "22003 .*Floating-point overflow: .*"
+	for query, want := range map[string]string{
+		"f + f": overflows, "d * 2": overflows, "-d - d": overflows, "d / 0.5": overflows, "exp(d)": overflows, "exp(f)": overflows,
+		"CAST(d AS float)": overflows, "CAST(CAST(d AS decimal) * 2 AS double)": overflows, "collection_sum([d, d])": overflows,
+		"d / 0": "Infinity", "d - d": "0.*", "log(d - d)": "-Infinity", "CAST(d / 0 AS float)": "Infinity", "d / 0 * 2": "Infinity",
+	} {
+		c.cql("SELECT "+query+" FROM ks.t WHERE k = 1 AND c = 1", want)
+	}
+	for query, want := range map[string][2]string{
+		"sum(f)": {overflows, "Infinity"}, "sum(d)": {overflows, "-Infinity"}, "avg(d)": {overflows, "-Infinity"},
+		"avg(f)": {`3(\.0)?[eE]\+?38`, "Infinity"},
+	} {
+		c.cql("SELECT "+query+" FROM ks.t WHERE k = 1", want[0])
+		c.cql("SELECT "+query+" FROM ks.t WHERE k = 2", want[1])
+	}
+}
+
 func TestADateIsTrueOrAnError(t *testing.T) {
 	c := startTwoClients(t)
 	c.cql("CREATE KEYSPACE ks", "ok.*")

@@ -47,6 +47,10 @@ func TestKeepRollupOfSumsThatOverflow(t *testing.T) {
 	}
 	c.expireBefore(day)
 	c.gives("SELECT string_agg(coalesce(CAST(v_sum AS text), 'none'), ' ' ORDER BY k) FROM t_1h", "Infinity -Infinity 1.7e+308 2.25 none NaN")
+	const total = "SELECT sum(v) FROM t WHERE k = %d GROUP BY time_bucket('1h', at)"
+	c.session.Language = query.LanguageSQL
+	c.refuses(fmt.Sprintf(total, 0), nil, "out of range")
+	c.gives(fmt.Sprintf(total, 3), "2.25")
 }
 
 func TestRollupTableFollowsAlterTable(t *testing.T) {

@@ -305,6 +305,20 @@ func (e *expired) stored(name string, like *eval.Expr) *eval.Expr {
 	return c
 }
 
+// sumOf returns a field's stored sum. It fails, as the sum of the points did, where finite doubles have overflowed.
+func (e *expired) sumOf(field string, like *eval.Expr) *eval.Expr {
+	sum := e.stored(field+schema.RollupSum, like)
+	if sum.Type.Kind != types.Double {
+		return sum
+	}
+	return eval.RowFunction("checked_sum", sum.Type, 3, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		if math.IsInf(args[0].F[i], 0) && !math.IsInf(args[1].F[i], 0) && !math.IsInf(args[2].F[i], 0) {
+			eval.FailAs(sqlstate.NumericValueOutOfRange, "value out of range: overflow")
+		}
+		return args[0].F[i]
+	}, sum, e.convert(e.stored(field+schema.RollupMin, sum), double), e.convert(e.stored(field+schema.RollupMax, sum), double))
+}
+
 // at says an expression of the points' partition key and time in terms of the rollup table, for one time of a step.
 func (e *expired) at(x, time *eval.Expr) *eval.Expr {
 	if x.Volatile() {
@@ -407,7 +421,7 @@ func (e *expired) merge(c *eval.Call) *eval.Call {
 	case c.Name == "count":
 		return call("sum", eval.Form(eval.OpCoalesce, bigint, e.stored(field+schema.RollupCount, c.As), eval.Integer(0)))
 	case c.Name == "sum":
-		return call("sum", e.stored(field+schema.RollupSum, c.As))
+		return call("sum", e.sumOf(field, c.As))
 	case extreme:
 		return call(c.Name, e.stored(field+suffixes[0], c.As))
 	case extremeOf[c.Name] != "" && isTime(1):

@@ -20,6 +20,7 @@ var purposes = []purpose{
 	{reason: "own-views", cassandra: regexp.MustCompile(`(?m)^warning: Materialized views are experimental`), nodedb: regexp.MustCompile(`^(CREATED TABLE|ok)`)},
 	{reason: "integer-overflow", cassandra: regexp.MustCompile(`(?m)^ok$|^\(\d+\)$`), nodedb: regexp.MustCompile(`(?m)^error 0x2200 .*Integer overflow: `)},
 	{reason: "integer-overflow", nodedb: regexp.MustCompile(`(?m)^error 0x1500 .*integer overflow: `)},
+	{reason: "float-range", cassandra: regexp.MustCompile(`Infinity|NaN`), nodedb: regexp.MustCompile(`error 0x2200 .*Floating-point overflow: `)},
 	{reason: "large-rounding", statement: regexp.MustCompile(`round\(`), cassandra: regexp.MustCompile(`2147483[56]|9\.223372|NaN`), nodedb: regexp.MustCompile(`(?m)^\(\d+\)$`)},
 	{reason: "early-dates", statement: regexp.MustCompile(`to_date\(|AS date\)`), cassandra: regexp.MustCompile(`'1970-01-01'`), nodedb: regexp.MustCompile(`'1969-12-31'`)},
 	{reason: "legacy-timeuuid", cassandra: regexp.MustCompile(`LegacyTimeUUIDType`)},

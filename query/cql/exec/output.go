@@ -148,7 +148,7 @@ func (o *output) openGroup(prefix []byte) {
 
 func (o *output) closeGroup() error {
 	for i := range o.accumulators {
-		value, err := o.accumulators[i].Result("sum")
+		value, err := o.accumulators[i].Result()
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"math"
 	"math/big"
 	"slices"
 
@@ -85,9 +86,10 @@ type Accumulator struct {
 	high  int64  // the high half of sum
 	float float64
 	lost  float64  // what Kahan's summation has to make up for
-	plain float64  // the simple sum: right where infinities are in it
 	big   *big.Int // varint, and the unscaled value of decimal
 	scale int32
+
+	infinite float64 // the sum of the infinities and NaNs, which float leaves out
 
 	charged int // the most bytes that it has held, in any group
 }
@@ -198,7 +200,10 @@ func (s *Accumulator) add(v []byte) {
 }
 
 func (s *Accumulator) addFloat(v float64) {
-	s.plain += v
+	if !isFinite(v) {
+		s.infinite += v
+		return
+	}
 	y := v - s.lost
 	t := s.float + y
 	s.lost = (t - s.float) - y
@@ -221,11 +226,11 @@ func (s *Accumulator) addBig(v *big.Int, scale int32) {
 
 func pow10(n int32) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
 
-// Result gives the group's value; nil is null. It may alias the accumulator. An error names the given function.
-func (s *Accumulator) Result(function string) ([]byte, error) {
+// Result gives the group's value; nil is null. It may alias the accumulator.
+func (s *Accumulator) Result() ([]byte, error) { return s.result(false) }
+
+func (s *Accumulator) result(ofCollection bool) ([]byte, error) {
 	switch s.a.Kind {
-	case AggSum:
-		return s.number(), s.checkSum(function)
 	case AggUser:
 		return s.state, nil
 	case AggCountRows, AggCount:
@@ -241,7 +246,7 @@ func (s *Accumulator) Result(function string) ([]byte, error) {
 		}
 		return notNil(s.value), nil
 	}
-	return s.number(), nil
+	return s.number(), s.checkSum(ofCollection)
 }
 
 // number is a sum or average in the argument's own type.
@@ -249,16 +254,7 @@ func (s *Accumulator) number() []byte {
 	avg := s.a.Kind == AggAvg && s.count > 0
 	switch s.a.Arg.Type.Kind {
 	case types.Float, types.Double:
-		f := s.float
-		if f != f || f-f != 0 { // NaN or infinite: the compensation isn't to be trusted
-			if f = s.plain; f != f {
-				f = types.NaN
-			}
-		}
-		if avg {
-			f /= float64(s.count)
-		}
-		return appendFloat(s.a.Type, f)
+		return appendFloat(s.a.Type, s.floatResult())
 	case types.Varint:
 		sum := s.bigSum()
 		if avg {
@@ -277,6 +273,19 @@ func (s *Accumulator) number() []byte {
 	}
 	total := s.wideSum()
 	return appendInteger(s.a.Type, total.Quo(total, big.NewInt(s.count)).Int64())
+}
+
+// floatResult is the sum or average of floating-point numbers.
+func (s *Accumulator) floatResult() float64 {
+	switch {
+	case math.IsNaN(s.infinite):
+		return types.NaN
+	case s.infinite != 0:
+		return s.infinite
+	case s.a.Kind == AggAvg && s.count > 0:
+		return s.float / float64(s.count)
+	}
+	return s.float
 }
 
 // wideSum returns the exact sum of integers up to bigint.

@@ -89,7 +89,7 @@ func binaryOperator(x *Expr, op byte, a, b *types.Type) operation {
 		x.Type = unitOfResult(t, op, a, b)
 		return func(_ *Env, l, r []byte) ([]byte, error) {
 			left, right := widen(a, l), widen(b, r)
-			if err := x.checkOperation(op, left.i, right.i); err != nil {
+			if err := x.checkOperation(op, left, right); err != nil {
 				return nil, err
 			}
 			return calculate(op, t, left, right)
@@ -182,7 +182,7 @@ func (c *compiler) negate(e *cql.Negate, want *types.Type) (*Expr, error) {
 		return nil, at(e, "the '-' operation is not supported on %s of type %s", cql.ColumnName(e.Value), v.Type)
 	}
 	f := &Function{Name: "-", Call: func(_ *Env, x *Expr, args [][]byte) ([]byte, error) {
-		return negated(x.Type, args[0]), x.checkOperation('-', 0, widen(x.Type, args[0]).i)
+		return negated(x.Type, args[0]), x.checkOperation('-', number{}, widen(x.Type, args[0]))
 	}}
 	return &Expr{Op: OpCall, Type: v.Type, Func: f, Args: []*Expr{v}, Name: "-"}, nil
 }

@@ -121,7 +121,8 @@ func castOperand(from, to *types.Type, v []byte) number {
 func (e *Expr) castNumber(to *types.Type, n number) ([]byte, error) {
 	switch to.Kind {
 	case types.Float, types.Double:
-		return appendFloat(to, n.float()), nil
+		f := n.float()
+		return appendFloat(to, f), e.checkFloat(to, n, f)
 	case types.Decimal:
 		if n.kind != 'f' {
 			return types.AppendDecimal(nil, n.exact()), nil

@@ -194,7 +194,7 @@ func aggregated(kind AggKind) collectionCall {
 				return nil, err
 			}
 		}
-		return sum.Result("collection_sum")
+		return sum.result(true)
 	}
 }
 

@@ -43,11 +43,14 @@ func registerMath(name string, double func(float64) float64, decimal func(*apd.C
 			case n.kind == 'i' && name == "round":
 				return v, nil
 			case n.kind == 'i' && name == "abs":
-				return appendInteger(t, max(n.i, -n.i)), e.checkOperation('-', 0, n.i)
+				return appendInteger(t, max(n.i, -n.i)), e.checkOperation('-', number{}, n)
 			case n.kind == 'i':
 				return e.castNumber(t, number{kind: 'f', f: double(float64(n.i))})
 			case n.kind == 'f' && name == "round":
 				return appendFloat(t, javaRound(n.f)), nil
+			case n.kind == 'f' && name == "exp" && !math.IsNaN(n.f):
+				f := double(n.f)
+				return appendFloat(t, f), e.checkFloat(t, n, f)
 			case n.kind == 'f':
 				f := double(n.f)
 				if n.f == n.f {
