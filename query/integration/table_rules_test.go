@@ -66,6 +66,34 @@ func TestEqualNumbersAndDurationsMatchAlike(t *testing.T) {
 	c.cql("SELECT v FROM n WHERE d = 1d ALLOW FILTERING", "7.*")
 }
 
+func TestFieldsAndElementsMatchAlike(t *testing.T) {
+	const early, late = "ffffffff-0000-1000-8000-000000000000", "00000000-0000-1001-8000-000000000000"
+	c := startMatching(t, `CREATE TYPE ks.u (d duration); CREATE TABLE ks.t (k int PRIMARY KEY, l list<duration>, m map<text, duration>,
+			pair tuple<duration, int>, u frozen<u>, ids tuple<uuid, int>, zeros set<double>, reals map<int, float>);
+		INSERT INTO ks.t (k, l, m, pair, u, ids, zeros, reals)
+			VALUES (1, [24h], {'a': 24h}, (24h, 1), {d: 24h}, (`+late+`, 1), {-0.0}, {1: 0.1})`)
+	const refused = "0A000 .* has another result in CQL .*"
+	for condition, want := range map[string][2]string{
+		"l CONTAINS 1d": {"0", "0"}, "l CONTAINS 24h": {"1", "1"}, "l NOT CONTAINS 1d": {"1", "1"}, "m CONTAINS 1d": {"0", "0"},
+		"m CONTAINS 24h": {"1", "1"}, "m['a'] = 1d": {"0", refused}, "m['a'] = 24h": {"1", "1"}, "u.d = 1d": {"0", refused},
+		"pair = (1d, 1)": {"0", refused}, "pair = (24h, 1)": {"1", "1"}, "ids > (" + early + ", 1)": {"1", refused},
+		"zeros CONTAINS 0.0": {"1", "1"}, "reals[1] = 0.1": {"1", "1"},
+	} {
+		c.cql("SELECT count(*) FROM ks.t WHERE "+condition+" ALLOW FILTERING", want[0]+".*")
+		c.cql("SELECT count(*) FROM ks.t x WHERE "+condition+" ALLOW FILTERING", want[1])
+	}
+	c.cql("SELECT count(*) FROM ks.t x WHERE m['a']::interval = 1d ALLOW FILTERING", "1")
+}
+
+func TestTheAdviceOfAlterCheckWorks(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (k int PRIMARY KEY, v int) WITH (transactional_mode = 'off')")
+	c.cql("ALTER TABLE t ALTER v CHECK v > 0", `.* SET \(transactional_mode = 'mixed_reads'\), then write ADD CHECK .*`)
+	c.script("ALTER TABLE t SET (transactional_mode = 'mixed_reads')")
+	c.script("ALTER TABLE t ADD CHECK (v > 0)")
+	c.want("INSERT INTO t VALUES (1, 0)", "23514")
+}
+
 func TestSQLDoesNotPassOverAnEmptyKey(t *testing.T) {
 	c := startMatching(t, `CREATE TABLE ks.t (k int, c int, s int STATIC, PRIMARY KEY (k, c));
 		INSERT INTO ks.t (k, c) VALUES (1, 2); INSERT INTO ks.t (k, s) VALUES (2, 0)`)

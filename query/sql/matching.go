@@ -23,6 +23,7 @@ import (
 //	text with a SASI index                     LIKE refuses what is a wildcard only to SQL
 //	uuid, inet, float key, decimal partition   fails at a row for which CQL and SQL differ
 //	duration                                   likewise, where 1d meets 24h
+//	a field or an element                      as a column of its type; CONTAINS finds a duration as CQL does
 //	float                                      a literal is a float, where a schema's table compares doubles
 //
 // Invariants:
@@ -47,7 +48,9 @@ func (b *binder) matchingOf(t *schema.Table, c *schema.Column) int {
 		own.equality, own.pattern = plan.EqualityIndex(t, c), plan.PatternIndex(t, c)
 	}
 	kind := c.Type.Kind
-	if own.equality == nil && own.pattern == nil && kind != types.Float && kind != types.Timeuuid &&
+	hasParts := len(c.Type.Elems) > 0 && !t.SQL &&
+		c.Type.Contains(types.Duration, types.UUID, types.Timeuuid, types.Inet, types.Float, types.Double)
+	if own.equality == nil && own.pattern == nil && kind != types.Float && kind != types.Timeuuid && !hasParts &&
 		!own.differsInCQL("=") && !own.differsInCQL("<") {
 		return 0
 	}
@@ -55,6 +58,18 @@ func (b *binder) matchingOf(t *schema.Table, c *schema.Column) int {
 		b.matched = append(b.matched, own)
 	}
 	return 1 + slices.Index(b.matched, own)
+}
+
+// matchingOfPart returns the Matching of a field or an element of a table's column. CQL compares a whole tuple as it does a key.
+func (b *binder) matchingOfPart(t *schema.Table, name string, part *types.Type, inTuple bool) int {
+	if t.SQL || part.IsText() { // no index of a collection analyses its text
+		return 0
+	}
+	c := &schema.Column{Name: name, Type: part, Kind: schema.Regular}
+	if inTuple {
+		c.Kind = schema.Clustering
+	}
+	return b.matchingOf(t, c)
 }
 
 // differsInCQL reports whether there are values for which a comparison has another result in CQL.
@@ -133,6 +148,8 @@ func (b *binder) overMatched(name string, args []*eval.Expr) *eval.Expr {
 	case compares && c.equality != nil && !ordering[name]:
 		return b.equalByIndex(c, name, args[at], args[1-at])
 	case len(b.within) > 0:
+	case name == "CONTAINS" && at == 0 && c.Type.IsCollection() && c.Type.Elems[len(c.Type.Elems)-1].Kind == types.Duration:
+		return containsAsInCQL(args[0], b.convert(args[1], types.DurationType))
 	case compares:
 		b.typeLiteral(c, &args[at], &args[1-at])
 		if c.differsInCQL(name) && name != "SAME" {
@@ -174,6 +191,19 @@ func (b *binder) unlessCQLDiffers(c tableColumn, op string, args []*eval.Expr, a
 			"keyspace's table: write %[4]s::%s for SQL's result, or a query that CQL answers for Cassandra's",
 			values[0].Text(i), op, values[1].Text(i), c.Name, cast)
 	})
+}
+
+// containsAsInCQL looks for a duration in a list, or among a map's values. 1d is not 24h there.
+func containsAsInCQL(collection, duration *eval.Expr) *eval.Expr {
+	t := collection.Type
+	return eval.RowFunction("contains_as_stored", boolean, 2, func(_ *eval.Run, args []*eval.Vector, i int) any {
+		for it := t.Elements([]byte(args[0].S[i])); it.Next(); {
+			if it.Type().Kind == types.Duration && string(it.Value()) == args[1].S[i] {
+				return true
+			}
+		}
+		return false
+	}, collection, duration)
 }
 
 // checkIndexMayDecide refuses a condition that an index decides, in a statement that must not depend on one.

@@ -39,7 +39,11 @@ func (b *binder) fieldsOf(e *eval.Expr) (fields []field) {
 	}
 	b.charge((exprBytes + termBytes*e.Terms()) * len(e.Type.Elems))
 	for i := range e.Type.Elems {
-		fields = append(fields, field{Expr: eval.Field(e, i), name: eval.FieldName(e.Type, i)})
+		f := field{Expr: eval.Field(e, i), name: eval.FieldName(e.Type, i)}
+		if c, ok := b.tableColumnOf(e); ok {
+			f.Matching = b.matchingOfPart(c.table, "("+c.Name+")."+f.name, f.Type, true)
+		}
+		fields = append(fields, f)
 	}
 	return fields
 }

@@ -60,6 +60,9 @@ func (k *block) selector(e *syntax.Expr) *eval.Expr {
 	if c.Type.IsJSONText() {
 		c.Type = eval.JSONColumn
 	}
+	if _, isCall := written.(*cql.Call); !isCall {
+		c.Matching = k.matchingOfPart(scan.Table, id, c.Type, false)
+	}
 	scan.Selectors = append(scan.Selectors, Selector{Expr: c, CQL: written, ID: id, Computed: true, Tag: k.tagOf(e, scan)})
 	return c
 }

@@ -54,7 +54,8 @@ func (e *Expr) source(env *Env) ([]byte, error) {
 
 // testedValue returns what a filter or a condition needs of a column. key is nil unless it tests an element.
 func testedValue(env *Env, i int, c *schema.Column, key *Expr, op cql.Operator, operands ...*Expr) []byte {
-	if key == nil && (op == cql.ContainsKey || op == cql.Contains && c.Type.Kind == types.Set) {
+	seeksKey := op == cql.ContainsKey || op == cql.Contains && c.Type.Kind == types.Set
+	if key == nil && seeksKey && !isFloating(c.Type.Elems[0]) { // 0 and -0 are equal, but are two keys
 		key = operands[0]
 	}
 	if key == nil || !hasKeys(c) {

@@ -123,8 +123,11 @@ func (c *compiler) alterRules(ch *Change, st *cql.AlterTable) (err error) {
 	r := schema.ColumnRules{Column: d.Name.Name}
 	if t, ok := c.schema.Catalog.Table(ch.Keyspace, ch.Name); ok {
 		if d.Checks != nil && c.schema.Written && dialect.Constraints.On(t) {
-			return at(d.Name.Pos, "ALTER … CHECK would not check the existing rows of %s: write ADD CHECK (…), or "+
-				"ALTER %s SET NOT NULL", t.FullName(), schema.QuoteSQL(r.Column))
+			advice := "write ADD CHECK (…), or ALTER " + schema.QuoteSQL(r.Column) + " SET NOT NULL"
+			if t.MayGetPlainWrites() {
+				advice = "first make the table transactional, with ALTER TABLE … SET (transactional_mode = 'mixed_reads'), then " + advice
+			}
+			return at(d.Name.Pos, "ALTER … CHECK would not check the existing rows of %s: %s", t.FullName(), advice)
 		}
 		if col, ok := t.Column(r.Column); ok {
 			r.Type = col.Type.String()
