@@ -410,3 +410,11 @@ func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 		t.Error("a warning in the language sql")
 	}
 }
+
+func TestAWalkOfAnIndexThatFiltersEveryRowIsAScan(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE t (id int PRIMARY KEY, at int, n int); CREATE INDEX ON t (at); " +
+		"INSERT INTO t SELECT n, n, n FROM generate_series(1, 30) n")
+	c.cql("SELECT id FROM t x WHERE n > 0 ORDER BY at LIMIT 1", "1")
+	c.cql("SELECT id FROM t x WHERE n > 99 ORDER BY at LIMIT 1", "ok This query scans the whole table .*")
+}

@@ -38,6 +38,7 @@ type Walk struct {
 	Reverse bool
 	Wanted  int
 	AnyTied bool    // any of the rows with one term will do
+	Filters bool    // the scan has conditions, and the index uses none of them
 	Rival   float64 // the entries that the scan reads by another index, or +Inf
 }
 
@@ -175,6 +176,7 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 		if by == nil || by.findsOne() {
 			return nil
 		}
+		w.Filters = by.narrowness() == 0 && byKey == nil && len(s.Where) > 0
 		if w.Wanted, w.Rival = max(1, n.top.Wanted(x)), math.Inf(1); byKey == nil {
 			if rival := s.byIndex(x, by.uses); rival != nil {
 				w.Rival = rival.cost

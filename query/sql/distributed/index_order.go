@@ -2,6 +2,7 @@ package distributed
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -129,6 +130,9 @@ func (w *walking) fails(walk sql.Walk) bool {
 			if lacking -= found; !ok {
 				return true
 			}
+		}
+		if lacking > 0 && walk.Filters && math.IsInf(walk.Rival, 1) { // it has read every row
+			ringScan{w.query, w.n.Scan}.report()
 		}
 	}
 	return false
