@@ -233,6 +233,7 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, a.%s, b.v FROM %s a JOIN %[2]s b ON a.p = b.p AND a.%[1]s = b.%[1]s "+
 			"WHERE b.v IS NOT NULL ALLOW FILTERING", c, name), model.Null)
 		r.checkShuffles(via, t)
+		r.checkPaging(via, t)
 		// Without an index, CQL refuses this query for lack of ALLOW FILTERING.
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, b.%s, b.v FROM (SELECT DISTINCT p FROM %s) a, "+
