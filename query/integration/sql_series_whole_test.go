@@ -1,9 +1,13 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/node/maintenance/retention"
 )
 
 // withExpiredHours returns a client whose table t has the series a, b and c. Each has two points in each of three hours
@@ -157,4 +161,76 @@ func TestRollupsLeaveOutStalenessMarks(t *testing.T) {
 	c.awaitCutoff("samples", day)
 	c.gives("SELECT concat_ws(' ', count(*), sum(value), last(value, time)) FROM samples WHERE tags['job'] = 'ended' "+
 		"GROUP BY time_bucket('1h', time)", "2 4 3")
+}
+
+// withDueHour returns a client whose table t has the series a and b, each with two points in each half of an hour. That
+// hour has just become older than 'keep', so its cut-off is a minute away. The rollup table exists.
+func withDueHour(t *testing.T, afterCutoff bool) (c *sqlClient, at func(minutes int) string, summarise func()) {
+	c = startSQL(t, 1, 1)[0]
+	hour := time.Now().UTC().Truncate(time.Hour).Add(-48 * time.Hour)
+	at = func(minutes int) string {
+		return "'" + hour.Add(time.Duration(minutes)*time.Minute).Format(time.RFC3339) + "'"
+	}
+	keepFrom := func(minutes time.Duration) string {
+		return fmt.Sprintf("'keep': '%ds'", time.Since(hour.Add(minutes*time.Minute))/time.Second)
+	}
+	const series = " WITH series = {%s, 'window': '1h', 'rollup': '30m', 'keep_rollup': '365d'}"
+	if afterCutoff {
+		c.must(taggedPoints+series, keepFrom(-600))
+		c.must("ALTER TABLE t"+series, keepFrom(30))
+		c.awaitCutoff("t", hour.Add(-time.Minute))
+	} else {
+		c.must(taggedPoints+series, keepFrom(30))
+	}
+	for _, host := range []string{"a", "b"} {
+		for _, minutes := range []int{10, 20, 40, 50} {
+			c.must("INSERT INTO t (tags, at, v) VALUES ({'host': '%s'}, %s, 1)", host, at(minutes))
+		}
+	}
+	c.must("ALTER TABLE t"+series, keepFrom(60))
+	summariseUpTo := func(end time.Time) {
+		catalog := c.Engine().Catalog()
+		table, _ := catalog.Table("ks", "t")
+		s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now}
+		c.noError(s.BeforeDrop(t.Context(), table, table.Series.WindowOf(hour.UnixMilli()), table.Series.WindowOf(end.UnixMilli())))
+	}
+	summariseUpTo(hour)
+	return c, at, func() { summariseUpTo(hour.Add(time.Hour)) }
+}
+
+// currentLog has the catalog of a client's node.
+type currentLog struct {
+	retention.Log
+	c *sqlClient
+}
+
+func (l currentLog) State() *metalog.State { return &metalog.State{Catalog: l.c.Engine().Catalog()} }
+
+func (currentLog) CatchUp(context.Context) error { return nil }
+
+func TestDeleteBetweenASummaryAndItsCutoff(t *testing.T) {
+	for _, afterCutoff := range []bool{true, false} {
+		t.Run(fmt.Sprint("after an earlier cut-off: ", afterCutoff), func(t *testing.T) {
+			c, at, summarise := withDueHour(t, afterCutoff)
+			if afterCutoff { // Rollups would give a new table its first cut-off.
+				summarise()
+			}
+			const byKey, byTag = "DELETE FROM t WHERE tags = {'host': 'a'} AND ", "DELETE FROM t WHERE tags['host'] = 'b' AND "
+			c.refuses(byKey+"at = "+at(10), nil, "divides a step")
+			c.refuses(byKey+"at < "+at(15), nil, "divides a step")
+			c.must("SET language = 'sql'")
+			c.refuses(byKey+"at > "+at(15), nil, "divides a step")
+			c.refuses(byTag+"at < "+at(15), nil, "divides a step")
+			c.refuses("DELETE FROM t WHERE v > 0 AND at >= "+at(15), nil, "have expired")
+			c.must("DELETE FROM t WHERE v > 0 AND at >= %s", at(60))
+			c.gives("SELECT count(*) FROM t", "8")
+
+			c.must("%s", byKey+"at < "+at(30))
+			c.must("%s", byTag+"at >= "+at(30))
+			c.gives("SELECT count(*) FROM t", "4")
+			if afterCutoff {
+				c.gives("SELECT sum(at_count) FROM t_30m", "4")
+			}
+		})
+	}
 }

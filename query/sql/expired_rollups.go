@@ -107,7 +107,7 @@ func (b *binder) noteBucketsBelow(n operators.Node, keys, where []*eval.Expr) {
 // CheckExpired fails if a statement needs the expired points of the scan's table, and their rollups can't stand for them.
 // It returns a warning for an aggregate without a bound of the time, which is about the kept points.
 func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
-	if s.Table.Series == nil || s.Table.Series.Oldest == math.MinInt64 {
+	if s.Table.Series == nil || s.Table.Series.Oldest == math.MinInt64 && !s.ofDelete {
 		return nil
 	}
 	if s.ofDelete || s.lacksExpired != "" && s.aggregated == nil {
@@ -123,6 +123,9 @@ func (s *Scan) CheckExpired(x *eval.Run) (warnings []string) {
 func (s *Scan) checkPeriod(x *eval.Run, where []*eval.Expr) (warnings []string) {
 	series, r := s.Table.Series, SeriesRead{First: math.MinInt64, Last: math.MaxInt64}
 	r.Time = s.time()
+	if s.ofDelete {
+		series = series.DueAt(x.Now)
+	}
 	for _, e := range where {
 		if !r.narrow(x, e) && r.Time != nil {
 			first, last := operators.PeriodOf(x, r.Time, e, series.Cutoff()-series.Ticks(longestKeep), series.Cutoff())
@@ -131,10 +134,14 @@ func (s *Scan) checkPeriod(x *eval.Run, where []*eval.Expr) (warnings []string) 
 	}
 	switch {
 	case r.First >= series.Cutoff() || r.First > r.Last:
+	case s.ofDelete && !s.hasExpired(): // The scan finds all points, and the deletion of a single one that is due fails.
+		if s.deleted && plan.DividesRollup(series, r.First, r.Last) {
+			eval.Fail(plan.DividedRollupError(s.Table))
+		}
 	case s.ofDelete && !s.withRollups:
 		eval.FailAs(sqlstate.FeatureNotSupported, "the points of %s before %s have expired, and this DELETE cannot find "+
 			"their rollups: add the condition %s, or delete by the partition key or tags and whole steps of time alone",
-			s.Table.FullName(), series.TimeOf(series.Cutoff()).Format(time.RFC3339), s.keptCondition())
+			s.Table.FullName(), series.TimeOf(series.Cutoff()).Format(time.RFC3339), s.keptCondition(series))
 	case s.lacksExpired != "":
 		eval.FailAs(sqlstate.FeatureNotSupported, "%s", s.expiredMessage(s.lacksExpired))
 	case !s.withRollups:
@@ -146,8 +153,8 @@ func (s *Scan) checkPeriod(x *eval.Run, where []*eval.Expr) (warnings []string) 
 }
 
 // keptCondition is the text of a condition that the kept points meet.
-func (s *Scan) keptCondition() string {
-	at, series := s.Table.Clustering[0], s.Table.Series
+func (s *Scan) keptCondition(series *schema.Series) string {
+	at := s.Table.Clustering[0]
 	if at.Type.Kind == types.Bigint {
 		return fmt.Sprint(at.Name, " >= ", series.Cutoff())
 	}
@@ -158,7 +165,7 @@ func (s *Scan) expiredMessage(why string) string {
 	t := s.Table
 	cutoff := t.Series.TimeOf(t.Series.Cutoff()).Format(time.RFC3339)
 	return fmt.Sprintf("the points of %s before %s have expired, and their rollups cannot answer this query: %s; "+
-		"add the condition %s, or query table %s", s.Title(), cutoff, why, s.keptCondition(), t.CompanionName())
+		"add the condition %s, or query table %s", s.Title(), cutoff, why, s.keptCondition(t.Series), t.CompanionName())
 }
 
 // expired is the rewriting of one Group.

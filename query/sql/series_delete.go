@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/nodedb/nodedb/query/cql/build"
+	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql/eval"
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -41,15 +42,17 @@ func (b *writeBinder) deleteBySeries(k *block) bool {
 	return true
 }
 
-// wholeStep moves the time of an expired point to the first or the last tick of its step, whose rollup is deleted.
+// wholeStep moves the time of a point that has expired, or is due, to the first or the last tick of its step, whose
+// rollup is deleted. Scan.CheckExpired has refused a DELETE of a part of such a step, by the same clock.
 func (b *writeBinder) wholeStep(time *eval.Expr, last bool) *eval.Expr {
-	if !b.scan.hasExpired() {
+	if !b.t.Has(schema.TraitRollups) || b.plan.Catalog.Keyspaces[b.t.Keyspace].Companion(b.t) == nil {
 		return time
 	}
-	step, cutoff := b.t.Series.Ticks(b.t.Series.Rollup), b.t.Series.Cutoff()
-	return eval.Custom("step", time.Type, time, func(_ *eval.Run, value []byte) []byte {
+	series := b.t.Series
+	step := series.Ticks(series.Rollup)
+	return eval.Custom("step", time.Type, time, func(x *eval.Run, value []byte) []byte {
 		tick := types.Int64(value)
-		if tick >= cutoff {
+		if !plan.HasRollupAt(series.DueAt(x.Now), tick) && tick >= series.Cutoff() {
 			return value
 		}
 		if tick = types.FloorDiv(tick, step) * step; last {

@@ -19,7 +19,7 @@ func (w *Write) review(p *plan.Plan) {
 			p.ReviewServed(s.Plan.Writes())
 		}
 	}
-	if w.Kind == "DELETE" && w.Scan != nil && w.Scan.hasExpired() {
+	if w.Kind == "DELETE" && w.Scan != nil && w.Table.Has(schema.TraitRollups) {
 		w.Scan.ofDelete = p.Catalog.Keyspaces[w.Table.Keyspace].Companion(w.Table) != nil
 	}
 }

@@ -62,6 +62,14 @@ func (s *Series) Due(now time.Time) int64 {
 	return max(s.Oldest, s.WindowOf(s.TickOf(now.Add(-s.Keep))))
 }
 
+// DueAt returns the series as it is once the windows that are due at a moment have expired. Those windows may be
+// summarised already, so a DELETE treats them as expired.
+func (s *Series) DueAt(now time.Time) *Series {
+	expired := *s
+	expired.Oldest = s.Due(now)
+	return &expired
+}
+
 // PointRange returns the first and the last tick that a client may write at a moment.
 func (s *Series) PointRange(now time.Time) (first, last int64) {
 	return s.WindowStart(s.Due(now)), s.TickOf(now.Add(MaxAhead))

@@ -72,7 +72,7 @@ func (w *walk) atStaleMark() bool {
 }
 
 // deleteRollups appends the deletion of the rollups whose points a DELETE of a partition covers. It fails if the DELETE
-// covers only some of a rollup's expired points.
+// covers only some points of a rollup that exists, or that may be being written.
 func (m *mutator) deleteRollups(dst []coordinator.Write, p plan.Partition) ([]coordinator.Write, error) {
 	t := m.w.Table
 	if m.w.Remove == plan.RemoveNothing || !t.Has(schema.TraitRollups) {
@@ -93,10 +93,9 @@ func (m *mutator) deleteRollups(dst []coordinator.Write, p plan.Partition) ([]co
 func (m *mutator) deleteSteps(
 	dst []coordinator.Write, t *schema.Table, p plan.Partition, first, last int64,
 ) ([]coordinator.Write, error) {
-	k, s := m.r.x.Catalog().Keyspaces[t.Keyspace], t.Series
 	// A window that is due may be in the middle of its summary, which has an older timestamp than this DELETE.
-	due := s.WindowStart(s.Due(m.r.sources().Now()))
-	if k == nil || k.Companion(t) == nil || first >= due || first > last {
+	k, s := m.r.x.Catalog().Keyspaces[t.Keyspace], t.Series.DueAt(m.r.sources().Now())
+	if k == nil || k.Companion(t) == nil || first >= s.Cutoff() || first > last {
 		return dst, nil
 	}
 	rollups, key := k.Companion(t), m.w.Where.Clustering
