@@ -42,6 +42,7 @@ func (b *writeBinder) byKey() bool {
 	}
 	names := *b.schema
 	names.Written = names.Written || plan.HasNumberKey(b.t) // so that 1.0 names the key 1, as in a client's CQL
+	names.GivenKeys = plan.HasCounterNumbers(b.t)
 	planned, err := build.Plan(write, &names, b.plan.Session)
 	if err != nil {
 		return false

@@ -8,18 +8,23 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // In a database, a client's key -0 stands for 0: see plan.OneFloat. But release 0.6.0 stored such keys as they were
 // given. So a statement that names -0, or an unusual NaN, first looks whether that key exists, and if so means it.
-// Other statements read nothing.
+// The same goes for 1.0 in the key of a schema's counters, which stands for 1. Other statements read nothing.
 
 // findExactFloats sets Env.ExactFloats for the statement that has just been bound.
 func (r *request) findExactFloats() error {
 	r.env.ExactFloats = nil
 	for _, w := range r.bound.FloatKeys {
+		if plan.HasCounterNumbers(w.Table) && !r.x.Has(feature.CounterNumbers) { // The previous release keeps the bytes.
+			numbers := slices.DeleteFunc(plan.ChangedFloats(&r.env, w.Keys), func(x *plan.Expr) bool { return plan.HasFloats(x.Type) })
+			r.env.ExactFloats = append(r.env.ExactFloats, numbers...)
+		}
 		var clustering []*plan.Relation
 		for i := range w.Clustering {
 			clustering = append(clustering, w.Clustering[i].Relations...)

@@ -65,15 +65,10 @@ func OneFloat(t *types.Type, value []byte) []byte {
 // withOneFloat applies OneFloat to a client's value of some columns, if one of them needs it. x may be nil. The node's
 // own statements keep the bytes, so SQL still reaches a -0 that an earlier release has stored.
 func (c *compiler) withOneFloat(x *Expr, columns ...*schema.Column) *Expr {
-	needs := func(col *schema.Column) bool { return NeedsOneFloat(c.table, col) }
-	switch {
-	case x == nil || !c.schema.Written || !slices.ContainsFunc(columns, needs):
-		return x
-	case x.Constant() && bytes.Equal(x.Value, KeyForm(x.Type, x.Value)):
+	if !slices.ContainsFunc(columns, func(col *schema.Column) bool { return NeedsOneFloat(c.table, col) }) {
 		return x
 	}
-	c.plan.convertsFloats = true
-	return &Expr{Op: OpFit, Type: x.Type, Args: []*Expr{x}, Func: toOneFloat, Name: x.Name, at: x.at, about: x.about}
+	return c.inOneForm(x, KeyForm)
 }
 
 // useOneFloat makes = and IN name the values that withOneFloat writes.
@@ -81,27 +76,71 @@ func (r *Relation) useOneFloat(c *compiler) {
 	if !r.plain() || r.Op != cql.Eq && r.Op != cql.In {
 		return
 	}
+	form := c.withOneFloat
+	if isCounterNumber(c.table, r.Columns[0]) && r.namesNumbers() {
+		form = c.withOneNumber
+	}
 	convert := func(o *Operand) {
-		o.Whole = c.withOneFloat(o.Whole, r.Columns...)
+		o.Whole = form(o.Whole, r.Columns...)
 		for i := range o.Parts {
-			o.Parts[i] = c.withOneFloat(o.Parts[i], r.Columns[i])
+			o.Parts[i] = form(o.Parts[i], r.Columns[i])
 		}
 	}
 	convert(&r.Operand)
 	for i := range r.List {
 		convert(&r.List[i])
 	}
-	r.ListOf = c.withOneFloat(r.ListOf, r.Columns...)
+	r.ListOf = form(r.ListOf, r.Columns...)
 }
 
-var toOneFloat = &Function{Name: "key", Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
-	if slices.Contains(env.ExactFloats, e) {
-		return args[0], nil
-	}
-	return KeyForm(e.Type, args[0]), nil
-}}
+// isCounterNumber reports whether a column is a decimal in the partition key of a schema's counters. No unique index can
+// keep 1.0 and 1.00 from being two rows there, so clients name one form of each number.
+func isCounterNumber(t *schema.Table, c *schema.Column) bool {
+	return c.Kind == schema.PartitionKey && c.Type.Kind == types.Decimal && t.SQL && t.IsCounter()
+}
 
-// ChangedFloats returns the operands of some relations whose values withOneFloat changes.
+// HasCounterNumbers reports whether isCounterNumber holds for a column of a table.
+func HasCounterNumbers(t *schema.Table) bool {
+	return slices.ContainsFunc(t.PartitionKey, func(c *schema.Column) bool { return isCounterNumber(t, c) })
+}
+
+// withOneNumber is withOneFloat for a column for which isCounterNumber holds. The form of a number has the column's
+// declared scale, or else no trailing zeros.
+func (c *compiler) withOneNumber(x *Expr, columns ...*schema.Column) *Expr {
+	col := columns[0]
+	if !col.HasLimit() {
+		return c.inOneForm(x, KeyForm)
+	}
+	fit := col.Fitter()
+	return c.inOneForm(x, func(t *types.Type, value []byte) []byte {
+		return eachNumber(t, value, func(number []byte) []byte {
+			if scaled, err := fit(number); err == nil && col.Type.Compare(scaled, number) == 0 {
+				return scaled
+			}
+			return number
+		})
+	})
+}
+
+// oneForm is the name of the functions of inOneForm.
+const oneForm = "key"
+
+// inOneForm converts a client's value, unless Env.ExactFloats has the result. x may be nil.
+func (c *compiler) inOneForm(x *Expr, form func(*types.Type, []byte) []byte) *Expr {
+	if x == nil || !c.schema.Written && !c.schema.GivenKeys || x.Constant() && bytes.Equal(x.Value, form(x.Type, x.Value)) {
+		return x
+	}
+	c.plan.convertsFloats = true
+	f := &Function{Name: oneForm, Call: func(env *Env, e *Expr, args [][]byte) ([]byte, error) {
+		if slices.Contains(env.ExactFloats, e) {
+			return args[0], nil
+		}
+		return form(e.Type, args[0]), nil
+	}}
+	return &Expr{Op: OpFit, Type: x.Type, Args: []*Expr{x}, Func: f, Name: x.Name, at: x.at, about: x.about}
+}
+
+// ChangedFloats returns the operands of some relations whose values inOneForm changes.
 func ChangedFloats(env *Env, relations []*Relation) (changed []*Expr) {
 	for _, r := range relations {
 		all := append([]*Expr{r.ListOf, r.Operand.Whole}, r.Operand.Parts...)
@@ -109,10 +148,11 @@ func ChangedFloats(env *Env, relations []*Relation) (changed []*Expr) {
 			all = append(append(all, o.Whole), o.Parts...)
 		}
 		for _, x := range all {
-			if x == nil || x.Func != toOneFloat || !x.Args[0].Constant() && x.Args[0].Op != OpMarker {
+			if x == nil || x.Op != OpFit || x.Func.Name != oneForm || !x.Args[0].Constant() && x.Args[0].Op != OpMarker {
 				continue
 			}
-			if v, err := x.Args[0].Eval(env); err == nil && !IsUnset(v) && !bytes.Equal(v, KeyForm(x.Type, v)) {
+			given, _ := x.Args[0].Eval(env) // If it fails, so does x.
+			if v, err := x.Eval(env); err == nil && !bytes.Equal(v, given) {
 				changed = append(changed, x)
 			}
 		}

@@ -57,6 +57,9 @@ type Schema struct {
 	Settings *settings.Session // nil: the defaults
 	// Written says that the client has written the statement, so that its tables have the names of the session's database.
 	Written bool
+	// GivenKeys says that the keys of a statement that is not Written come from a client, and not from stored rows. So
+	// 1.0 names the key 1 where it does in a client's CQL.
+	GivenKeys bool
 	// Decide returns the value that a constant has in its table, or nil if that is CQL's. The field may be nil.
 	Decide func(Term) []byte
 }

@@ -62,10 +62,33 @@ func (r *Relation) differsInPostgres(t *schema.Table, col *schema.Column) bool {
 		case col.Type.Kind == types.Float:
 			return isComputedConstant(e)
 		case col.Type.Kind == types.Decimal && col.Kind == schema.PartitionKey: // 1.0 and 1.00 have different tokens
-			return isLiteral || !t.IsCounter() && !isDecimalBytes(e) // SQL, too, writes to a counter by its key's bytes
+			return isLiteral || !t.IsCounter() && !isDecimalBytes(e) // see isCounterNumber
 		}
 		return col.Type.Contains(types.Duration) // PostgreSQL takes 1 day for 24 hours
 	})
+}
+
+// checkStampedKeys is leaveToSQL for an UPDATE or a DELETE with a timestamp, which SQL cannot run. Such a write copies one
+// that was made in the stored order, so only a number in the partition key could make it miss its rows.
+func (c *compiler) checkStampedKeys(list []*Relation) error {
+	for _, r := range list {
+		if !c.table.SQL || !r.plain() || r.text.Position().Line == 0 {
+			continue
+		}
+		if col := r.Columns[0]; col.Kind == schema.PartitionKey && col.Type.Kind == types.Decimal && r.namesNumbers() {
+			return refuse(dberr.UnsupportedRestriction, r.text, "Table %s compares column %s as PostgreSQL does, so that 1.0 "+
+				"equals 1.00, which a write with USING TIMESTAMP cannot do: leave the timestamp out and use the language sql, "+
+				"or give the key's stored bytes in blobAsDecimal(?)", c.table.FullName(), col.Name)
+		}
+	}
+	return nil
+}
+
+// namesNumbers reports whether a relation on a decimal has a value that is not given by its bytes.
+func (r *Relation) namesNumbers() bool {
+	written, ok := r.text.(*cql.Relation)
+	isNumber := func(e cql.Expr) bool { return e != nil && !isDecimalBytes(e) }
+	return ok && (isNumber(written.Value) || slices.ContainsFunc(written.Values, isNumber))
 }
 
 // isDecimalBytes reports a call of blobAsDecimal, by which import and verify name one stored form of a number.

@@ -67,19 +67,25 @@ func HasNumberKey(t *schema.Table) bool {
 
 // KeyForm returns the one form of a value, or of a list of values, of a column for which NeedsOneFloat holds.
 func KeyForm(t *types.Type, value []byte) []byte {
+	if t.Kind == types.Decimal || t.Kind == types.List && t.Elems[0].Kind == types.Decimal {
+		return eachNumber(t, value, numberKey)
+	}
+	return OneFloat(t, value)
+}
+
+// eachNumber converts a decimal, or those of a list.
+func eachNumber(t *types.Type, value []byte, convert func([]byte) []byte) []byte {
 	switch {
 	case len(value) == 0:
 		return value
 	case t.Kind == types.Decimal:
-		return numberKey(value)
-	case t.Kind == types.List && t.Elems[0].Kind == types.Decimal:
-		out := types.AppendCount(nil, types.Count(value))
-		for it := t.Elements(value); it.Next(); {
-			out = types.AppendElement(out, KeyForm(it.Type(), it.Value()))
-		}
-		return out
+		return convert(value)
 	}
-	return OneFloat(t, value)
+	out := types.AppendCount(nil, types.Count(value))
+	for it := t.Elements(value); it.Next(); {
+		out = types.AppendElement(out, eachNumber(it.Type(), it.Value(), convert))
+	}
+	return out
 }
 
 // numberKey returns the bytes that the API gives a decimal. A number far outside the API's range stays as it is.

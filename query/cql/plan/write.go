@@ -310,8 +310,10 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 // modified compiles the WHERE of UPDATE and DELETE: keys only.
 func (c *compiler) modified(where []cql.Relation, w *Write, kind string) error {
 	list, err := c.relations(where)
-	if err == nil && w.Timestamp == nil { // With a timestamp, the write copies one that was made in the stored order.
+	if err == nil && w.Timestamp == nil {
 		err = c.leaveToSQL(list, nil)
+	} else if err == nil {
+		err = c.checkStampedKeys(list)
 	}
 	if err != nil {
 		return err

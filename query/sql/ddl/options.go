@@ -138,7 +138,20 @@ func MakeTransactional(p *plan.Plan, catalog *schema.Catalog) {
 		options := map[string]string{schema.OptionTransactionalMode: schema.ModeMixedReads}
 		maps.Copy(options, change.Options)
 		change.Options = options
+		planKeyIndex(change, next.Keyspaces[change.Keyspace], t)
 	}
+}
+
+// planKeyIndex is addKeyIndex for CQL's plan of a table. k has that table already.
+func planKeyIndex(change *plan.Change, k *schema.Keyspace, t *schema.Table) {
+	if !dialect.StrictWrites.In(k) || !schema.NeedsKeyIndex(t.PartitionKey) {
+		return
+	}
+	if change.More.Txn == nil {
+		change.More.Txn = &schema.TxnChange{}
+	}
+	index := schema.UniqueDef{Name: keyIndexName(k, t.Name), Columns: build.Names(t.Key()), Constraint: true}
+	change.More.Txn.Unique = append(change.More.Txn.Unique, index)
 }
 
 // isDataDirectory reports whether the name of a tablespace stands for a node's data directory.

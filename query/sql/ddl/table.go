@@ -154,12 +154,15 @@ func addKeyIndex(create *cql.CreateTable, k *schema.Keyspace, table string, colu
 	if !dialect.StrictWrites.In(k) || !schema.NeedsKeyIndex(slices.DeleteFunc(slices.Clone(columns), notInPartitionKey)) {
 		return
 	}
+	index := cql.UniqueConstraint{Name: cql.Ident{Name: keyIndexName(k, table)}, Columns: build.Idents(slices.Concat(key...))}
+	create.Unique = append(create.Unique, index)
+}
+
+func keyIndexName(k *schema.Keyspace, table string) string {
 	for n, suffix := 1, schema.KeyIndexSuffix; ; n++ { // a table that was renamed may have the name
 		name := syntax.Truncate(table, schema.MaxTableName-len(suffix)) + suffix
 		if _, taken := k.Index(name); taken == nil {
-			index := cql.UniqueConstraint{Name: cql.Ident{Name: name}, Columns: build.Idents(slices.Concat(key...))}
-			create.Unique = append(create.Unique, index)
-			return
+			return name
 		}
 		suffix = fmt.Sprintf("_%d%s", n, schema.KeyIndexSuffix)
 	}

@@ -17,6 +17,7 @@ const (
 	SealedStates    Feature = 20 // paging states are encrypted for roles that may not see their keys
 	Logout          Feature = 20 // tokens have numbers, by which a logout ends them
 	ShownLogs       Feature = 20 // a log that served only recovery records when cdc was set
+	CounterNumbers  Feature = 20 // equal numbers name one partition of a schema's counters
 )
 
 // What decides the meaning of stored entries of the metadata log, and of backups. These stay for good.
