@@ -1,12 +1,14 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/query/client/cells"
+	"github.com/nodedb/nodedb/query/client/sstable"
 )
 
 // CQL can't name the place of a list's element, so the files' list can't be merged with another one in the table.
@@ -18,7 +20,7 @@ type listCheck struct {
 }
 
 // files refuses files whose lists would replace elements of the table that the files don't delete, or would be
-// left out beside newer ones. It writes nothing.
+// left out beside newer ones, or whose tombstones cannot be applied. It writes nothing.
 func (l listCheck) files(ctx context.Context, s *snapshot) error {
 	files, err := s.merge(l.t.Table)
 	if err != nil {
@@ -40,30 +42,18 @@ func (l listCheck) files(ctx context.Context, s *snapshot) error {
 }
 
 func (l listCheck) row(ctx context.Context, e *entry) error {
-	t, now := l.t, time.Now().Unix()
-	want := l.m.liveRow(t.Table, e, now)
-	if want == nil || !slices.ContainsFunc(want.Cells, func(c cells.Cell) bool { return isList(t.Columns[c.Column].Type) }) {
+	t := l.t
+	if !slices.ContainsFunc(e.row.cells, func(c sstable.Cell) bool { return isList(t.Columns[c.Column].Type) }) {
 		return nil
 	}
-	have, err := t.have.Again(ctx, want)
+	have, err := t.have.Again(ctx, e.name(t.Table))
 	if have == nil || err != nil {
 		return err
 	}
+	now := time.Now().Unix()
+	want := cmp.Or(l.m.liveRow(t.Table, e, now), &cells.Row{})
 	for i, column := range t.Columns {
-		if !isList(column.Type) {
-			continue
-		}
-		var tombstones []int64
-		for _, c := range e.row.cells {
-			if c.Column == i && (c.Value == nil || expired(c.End, now)) {
-				tombstones = append(tombstones, c.Time)
-			}
-		}
-		covered := e.shadow(i, unchanged)
-		ofOthers := func(c cells.Cell) bool { return c.Column != i || c.Time <= covered }
-		inFiles := slices.DeleteFunc(slices.Clone(want.Cells), func(c cells.Cell) bool { return c.Column != i })
-		inTable := slices.DeleteFunc(slices.Clone(have.Cells), ofOthers)
-		if l.losesElements(inFiles, inTable, tombstones, want.Newest()) {
+		if isList(column.Type) && l.conflicts(e, i, want, have, now) {
 			return fmt.Errorf("a row has other elements in the list %s than in the files, and the two lists cannot be "+
 				"merged. No row of the table was changed: TRUNCATE it, and import the newest files of all nodes together", column.Name)
 		}
@@ -71,45 +61,75 @@ func (l listCheck) row(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// losesElements reports whether an element of either list would be missing after the import, although the files have no
-// tombstone for it. The import replaces the table's list, unless that has further elements that are newer than newest.
-func (l listCheck) losesElements(inFiles, inTable []cells.Cell, tombstones []int64, newest int64) bool {
-	if len(inFiles) == 0 {
-		return false
+// element is all that the table tells about an element of a list.
+type element struct {
+	value string
+	time  int64
+}
+
+func (l listCheck) elementOf(value []byte, time int64) element {
+	if l.m.o.Future == ClampFuture { // each run clamps to another time
+		return element{value: string(value)}
 	}
-	type element struct {
-		value string
-		time  int64
-	}
-	elementOf := func(c cells.Cell) element {
-		if l.m.o.Future == ClampFuture { // each run clamps to another time
-			return element{value: string(c.Value)}
+	return element{string(value), time}
+}
+
+// conflicts reports whether a list could lack an element after the import, or keep one that the files delete. The import
+// replaces the table's list, unless the files have no live element, or the table has further ones that are newer than want.
+func (l listCheck) conflicts(e *entry, column int, want, have *cells.Row, now int64) bool {
+	unmatched, live := map[element]int{}, 0
+	for _, c := range want.Cells {
+		if c.Column == column {
+			unmatched[l.elementOf(c.Value, c.Time)]++
+			live++
 		}
-		return element{string(c.Value), c.Time}
 	}
-	unmatched, lacking := map[element]int{}, len(inFiles)
-	for _, c := range inFiles {
-		unmatched[elementOf(c)]++
-	}
-	var further []int64
-	for _, c := range inTable {
-		if key := elementOf(c); unmatched[key] > 0 {
+	var further []cells.Cell
+	lacking, covered := live, e.shadow(column, unchanged)
+	for _, c := range have.Cells {
+		switch key := l.elementOf(c.Value, c.Time); {
+		case c.Column != column || c.Time <= covered:
+		case unmatched[key] > 0:
 			unmatched[key]--
 			lacking--
-		} else {
-			further = append(further, c.Time)
+		default:
+			further = append(further, c)
 		}
 	}
-	slices.Sort(further)
-	slices.Sort(tombstones)
-	if len(further) > 0 && further[len(further)-1] > newest {
-		return lacking > 0
+	// A tombstone has only the place of its element, and the table tells no places. So an element is known to be deleted
+	// only if the files still have its value.
+	deleted, lastDeletion := l.deletions(e.row, column, now)
+	if live == 0 || slices.ContainsFunc(further, func(c cells.Cell) bool { return c.Time > want.Newest() }) {
+		return lacking > 0 || slices.ContainsFunc(further, func(c cells.Cell) bool { return c.Time <= lastDeletion })
 	}
-	// The table doesn't tell which element a tombstone is for, so each may be for any one that is not newer.
-	for _, deleted := range tombstones {
-		if len(further) > 0 && further[0] <= deleted {
-			further = further[1:]
+	for _, c := range further {
+		key := l.elementOf(c.Value, c.Time)
+		if deleted[key] == 0 {
+			return true
+		}
+		deleted[key]--
+	}
+	return false
+}
+
+// deletions counts the elements of a list that the files have but that are deleted, overwritten or expired. It also
+// returns the timestamp of the list's newest tombstone or expired element.
+func (l listCheck) deletions(r *mergedRow, column int, now int64) (deleted map[element]int, newest int64) {
+	deleted, newest = map[element]int{}, sstable.None
+	count := func(c sstable.Cell) {
+		if c.Column == column && c.Value != nil {
+			_, value := asRead(l.t.Columns[column].Type, c.Path, c.Value)
+			deleted[l.elementOf(value, c.Time)]++
 		}
 	}
-	return len(further) > 0
+	for _, c := range r.replaced {
+		count(c)
+	}
+	for _, c := range r.cells {
+		if c.Column == column && (c.Value == nil || expired(c.End, now)) {
+			newest = max(newest, c.Time)
+			count(c)
+		}
+	}
+	return deleted, newest
 }

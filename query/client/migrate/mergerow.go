@@ -16,6 +16,8 @@ type mergedRow struct {
 	deleted int64
 	cells   []sstable.Cell // after reconcile: by column and path, and of each only the winner
 	covers  []sstable.Cover
+	// replaced has, after reconcile, the elements of lists that have lost to a tombstone or to another value.
+	replaced []sstable.Cell
 }
 
 func newMergedRow() *mergedRow {
@@ -70,6 +72,15 @@ func (r *mergedRow) reconcile(t *cells.Table) {
 		}
 		return precedence(&b, &a)
 	})
+	for i := 1; i < len(r.cells); i++ {
+		c, before := r.cells[i], r.cells[i-1]
+		if c.Value == nil || !isList(t.Columns[c.Column].Type) || place(c, before) != 0 {
+			continue
+		}
+		if before.Value == nil || before.Time != c.Time || !bytes.Equal(before.Value, c.Value) { // not a replica's copy
+			r.replaced = append(r.replaced, c)
+		}
+	}
 	r.cells = slices.CompactFunc(r.cells, func(a, b sstable.Cell) bool { return place(a, b) == 0 })
 }
 
