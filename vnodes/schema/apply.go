@@ -16,7 +16,7 @@ import (
 
 // Limits of a schema. They are part of the state machine: all nodes have to agree on them.
 const (
-	MaxName        = 48    // characters in the name of a keyspace or type
+	MaxName        = 48    // characters in the name of a keyspace, or of a schema's user type
 	MaxTableName   = 222   // and of a table, as in Cassandra, which makes a folder of it
 	MaxReplication = 255   // replicas of one keyspace in one DC
 	MaxColumns     = 4096  // live columns of a table, fields of a type

@@ -83,7 +83,7 @@ func (e *edit) createType() (Target, error) {
 		return Target{}, dberr.With(dberr.DuplicateObject,
 			&Error{Kind: ErrExists, Msg: "A user type with name '" + name + "' already exists"})
 	}
-	if err := checkName("Type", name, MaxName); err != nil {
+	if err := k.checkTypeName(name); err != nil {
 		return Target{}, err
 	}
 	if name == "json" && k.hasJSON() {

@@ -30,13 +30,13 @@ import (
 // So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of SQLChange.Touch, of More.Recovery,
 // of RoleDef.SQL, of More.Factors, of SetProperties, of the names in names.go, of identities with options, and of service levels.
 // So has 14, that of missing values.
-// So has 15, that of RoleDef.EndToken and of LogChange.Shows.
+// So has 15, that of RoleDef.EndToken, of LogChange.Shows, and of a user type whose name is quoted or long.
 const changeVersion = 15
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
-	case c.Role.EndToken != nil, c.More.Log != nil && c.More.Log.Shows:
+	case c.Role.EndToken != nil, c.More.Log != nil && c.More.Log.Shows, c.addsUnusualTypeName():
 		return 15
 	case c.More.SQL.changesMissing():
 		return 14

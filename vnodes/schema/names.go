@@ -19,10 +19,28 @@ func (k *Keyspace) checkName(what, name string) error {
 		return checkName(what, name, MaxTableName)
 	case what == "Table" && (name == "." || name == ".." || name == "/"): // restore and repair put it in a URL
 		return invalid("A table cannot be named %q, which is no valid part of a URL: choose another name", name)
-	case len(name) > MaxTableName || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
+	}
+	return checkQuotedName(what, name)
+}
+
+func checkQuotedName(what, name string) error {
+	if len(name) > MaxTableName || !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
 		return invalid("%s name must be at most %d bytes of UTF-8 without a zero byte (got %q)", what, MaxTableName, name)
 	}
 	return nil
+}
+
+// checkTypeName checks the name of a new user type. Cassandra makes no folder of it, and so accepts any characters.
+func (k *Keyspace) checkTypeName(name string) error {
+	if k.SQL || name == "" {
+		return checkName("Type", name, MaxName)
+	}
+	return checkQuotedName("Type", name)
+}
+
+// addsUnusualTypeName reports whether the change gives a user type a name that releases before protocol version 20 refuse.
+func (c *Change) addsUnusualTypeName() bool {
+	return c.Op == CreateType && c.sql().Enum == nil && (len(c.Name) > MaxName || notInNames.MatchString(c.Name))
 }
 
 // addsQuotedName reports whether the change gives something a name that releases before protocol version 17 refuse.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,7 +144,7 @@ func (m *migration) makeSchema(ctx context.Context) error {
 		if err := m.makeKeyspace(ctx, k); err != nil {
 			return fmt.Errorf("%w: keyspace %s: %w", ErrSchema, k.name, err)
 		}
-		if err := m.makeTypes(ctx, k.name); err != nil {
+		if err := m.makeTypes(ctx, k); err != nil {
 			return fmt.Errorf("%w: keyspace %s: %w", ErrSchema, k.name, err)
 		}
 		there, err := cells.Tables(ctx, m.to, k.name, "")
@@ -271,7 +272,9 @@ func (m *migration) nodes(ctx context.Context) (map[string]int, error) {
 	return count, nil
 }
 
-func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
+// makeTypes makes the user types of a keyspace. One that is refused ends the import only if an imported table has it.
+func (m *migration) makeTypes(ctx context.Context, k *keyspace) error {
+	keyspace := k.name
 	source, err := cells.UserTypes(ctx, m.from, keyspace)
 	if err != nil {
 		return err
@@ -313,9 +316,18 @@ func (m *migration) makeTypes(ctx context.Context, keyspace string) error {
 		}
 		return nil
 	}
-	for _, t := range source {
-		if err := visit(t); err != nil {
+	for _, t := range k.tables {
+		for _, c := range t.Columns {
+			if err := visit(c.Type); err != nil {
+				return fmt.Errorf("the type of column %s of %s: %w", c.Name, t, err)
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(source)) {
+		if err := visit(source[name]); session.Passing(err) {
 			return err
+		} else if err != nil {
+			m.note("%s: skipped the type %s, which no imported table has: %v", keyspace, name, err)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,8 +18,12 @@ func (m *migration) makeViews(ctx context.Context, k *keyspace) error {
 	if err != nil {
 		return err
 	}
+	indexes, err := m.from.Rows(ctx, "SELECT index_name, table_name FROM system_schema.indexes WHERE keyspace_name = ?", []byte(k.name))
+	if err != nil {
+		return err
+	}
 	for _, v := range views {
-		if !m.o.wants(k.name, string(v[1])) {
+		if !m.o.wants(k.name, string(v[1])) || backsIndex(v, indexes) {
 			continue
 		}
 		columns, err := m.from.Rows(ctx, "SELECT column_name, kind, position, clustering_order FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?", []byte(k.name), v[0])
@@ -34,6 +39,16 @@ func (m *migration) makeViews(ctx context.Context, k *keyspace) error {
 	}
 	return nil
 }
+
+// backsIndex reports whether a view is how ScyllaDB stores one of the indexes, which makeIndexes has made. ScyllaDB names
+// such a view after its index, and restricts at most the indexed column. A user's view restricts each column of its key.
+func backsIndex(view [][]byte, indexes [][][]byte) bool {
+	name, ok := bytes.CutSuffix(view[0], []byte("_index"))
+	isItsIndex := func(index [][]byte) bool { return bytes.Equal(index[0], name) && bytes.Equal(index[1], view[1]) }
+	return ok && slices.ContainsFunc(indexes, isItsIndex) && indexViewCondition.Match(view[2])
+}
+
+var indexViewCondition = regexp.MustCompile(`(?i)^(?:(?:` + namePattern + `) IS NOT NULL)?$`)
 
 // createView is the statement of a view, by its rows of system_schema as makeViews reads them.
 func createView(keyspace string, view [][]byte, columns [][][]byte) string {
