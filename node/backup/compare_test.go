@@ -14,6 +14,8 @@ func TestRestoreBringsBackAllOfTheSchema(t *testing.T) {
 	t.Parallel()
 	c, place := startCluster(t), t.TempDir()
 	c.exec(strings.Replace(oneReplica, "ks", "util", 1), twice, "CREATE TYPE util.p (x int)",
+		`CREATE TYPE util."p.v-2" (x int)`, `CREATE TABLE util.u (k int PRIMARY KEY, p "p.v-2") WITH cdc = true`,
+		"INSERT INTO util.u (k, p) VALUES (1, {x: 1})",
 		"CREATE SCHEMA app", "CREATE SCHEMA reports", "CREATE SCHEMA vacant",
 		"CREATE TABLE app.t (id int PRIMARY KEY) WITH (history = '1d')", "INSERT INTO app.t (id) VALUES (1)",
 		"CREATE VIEW app.versions AS SELECT id FROM app.t FOR SYSTEM_TIME ALL", "CREATE VIEW app.near AS SELECT id FROM t",
@@ -25,7 +27,9 @@ func TestRestoreBringsBackAllOfTheSchema(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--to", "latest"}} {
 		c.exec("DROP SCHEMA reports, app, util, vacant CASCADE")
 		c.mustCommand(slices.Concat([]string{"restore"}, flags, []string{place})...)
-		for _, query := range []string{"SELECT n FROM reports.total", "SELECT util.twice(id) FROM app.t", "SELECT id FROM app.versions"} {
+		for _, query := range []string{
+			"SELECT n FROM reports.total", "SELECT util.twice(id) FROM app.t", "SELECT id FROM app.versions", "SELECT p.x FROM util.u",
+		} {
 			if result, err := c.query(query); err != nil || result.RowCount == 0 {
 				t.Errorf("after a restore %s, %s: %v", flags, query, err)
 			}

@@ -21,3 +21,18 @@ func TestNewNamesAndIdentitiesWaitForTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyspaceAcceptsAnyNameForAUserType(t *testing.T) {
+	create := Change{Op: CreateType, Keyspace: "ks", Name: `a.b-"c`, Columns: []ColumnDef{reg("x", "int")}}
+	if create.Version() != 15 {
+		t.Errorf("the change has version %d, which nodes that refuse the name would accept", create.Version())
+	}
+	outer := Change{Op: CreateType, Keyspace: "ks", Name: "outer", Columns: []ColumnDef{reg("y", `frozen<"a.b-""c">`)}}
+	c, err := DecodeCatalog(apply(t, sample(t), create, outer).Append(nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := c.Keyspaces["ks"].CreateType("outer"), "CREATE TYPE ks.outer (\n    y frozen<\"a.b-\"\"c\">\n);"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
