@@ -64,7 +64,7 @@ func (p *reservePolicy) admitGrowth(ms []row.Mutation) error {
 		return p.engine.AdmitGrowth(ms)
 	}
 	if t, ok := c.TableByStorage(ms[0].Storage); ok && c.LayerTarget(t) != nil {
-		if err := p.admitStaging(c, ms); err != nil {
+		if err := p.admitStaging(c, c.LayerTarget(t), ms); err != nil {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			maps.DeleteFunc(p.refused, func(id string, _ bool) bool { return c.Draft(id) == nil })
@@ -75,8 +75,9 @@ func (p *reservePolicy) admitGrowth(ms []row.Mutation) error {
 	return p.engine.AdmitGrowth(ms)
 }
 
-// admitStaging refuses a write to a layer unless it fits, and a copy of all layers does too.
-func (p *reservePolicy) admitStaging(c *schema.Catalog, ms []row.Mutation) error {
+// admitStaging refuses a write to a layer unless it fits, and a copy of all layers does too. The layer is in the data
+// directory, but a full tablespace of its target refuses it too, because nothing may refuse the copy.
+func (p *reservePolicy) admitStaging(c *schema.Catalog, target *schema.Table, ms []row.Mutation) error {
 	var staged uint64
 	for _, id := range c.Layers() {
 		size, _ := p.engine.Size(id, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}) // it may just have been dropped
@@ -86,19 +87,21 @@ func (p *reservePolicy) admitStaging(c *schema.Catalog, ms []row.Mutation) error
 		return fmt.Errorf("%w: no room to commit %d MiB of large transactions; free some space, or change fewer rows at a time",
 			storeapi.ErrDiskFull, staged>>20)
 	}
-	return p.admit(ms)
+	return p.admit(target.Storage, ms)
 }
 
-// admit returns the error with which a full disk refuses mutations.
-func (p *reservePolicy) admit(ms []row.Mutation) error {
-	if p.engine.Room() == nil {
+// admit returns the error with which the data directory, or a table's tablespace, refuses mutations because it is full.
+// The id 0 stands for the data directory alone.
+func (p *reservePolicy) admit(id row.StorageID, ms []row.Mutation) error {
+	reserve := storage.ReserveOf(p.engine)
+	if reserve.Admit(id, storeapi.Growing) == nil {
 		return nil
 	}
 	class := storeapi.Deleting
 	for i := range ms {
 		class = min(class, p.classOf(&ms[i]))
 	}
-	return storage.ReserveOf(p.engine).Admit(0, class)
+	return reserve.Admit(id, class)
 }
 
 // admitBatch is batchlog.Options.Admit.
@@ -112,5 +115,5 @@ func (p *reservePolicy) admitBatch(encoded [][]byte) (err error) {
 			return err
 		}
 	}
-	return p.admit(ms)
+	return p.admit(0, ms)
 }

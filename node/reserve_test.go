@@ -18,10 +18,13 @@ import (
 // fillingDisk reports the free space that a test sets.
 type fillingDisk struct {
 	disk.FS
-	freeMiB atomic.Uint64
+	freeMiB, usedColdMiB atomic.Uint64
 }
 
-func (d *fillingDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+func (d *fillingDisk) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
+	if strings.HasPrefix(dir, "/cold") {
+		return vfs.DiskUsage{AvailBytes: 1<<30 - d.usedColdMiB.Load()<<20, TotalBytes: 1 << 30}, nil
+	}
 	return vfs.DiskUsage{AvailBytes: d.freeMiB.Load() << 20, TotalBytes: 1 << 30}, nil
 }
 
@@ -158,4 +161,21 @@ func TestALargeTransactionCommitsIntoTheReserve(t *testing.T) {
 	m.runs("app", "DELETE FROM parent WHERE id > 1")
 	m.wantRows("parent", 1)
 	m.wantRows("orphan WHERE p IS NULL", 2)
+}
+
+func TestAFullTablespaceRefusesALargeTransaction(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	m := newMachine(t, 122).withRoom()
+	m.settings.Tablespaces = []string{"cold=/cold"}
+	if err := m.disk.MkdirAll("/cold", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+	m.runs("", "CREATE DATABASE app")
+	m.runs("app", "CREATE TABLE t (id int PRIMARY KEY) TABLESPACE cold")
+	m.disk.(*fillingDisk).usedColdMiB.Store(1024 - 245)
+	m.lines.await(t, "writes_refused=true")
+	m.refuses("INSERT INTO t VALUES (0)", "INSERT INTO t SELECT generate_series(1, 8000)")
+	m.wantRows("t", 0)
 }
