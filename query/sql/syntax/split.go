@@ -18,10 +18,11 @@ func NextPiece(script string, from int) (p Piece, next int) {
 	if first.kind == end {
 		return Piece{}, len(script)
 	}
+	start := startOf(script, from, first)
 	if !strings.Contains(script[first.at:], ";") { // the usual case needs no more tokens
-		return Piece{script[first.at:], first.at}, len(script)
+		return Piece{script[start:], start}, len(script)
 	}
-	p, next, _ = CutStatement(script, first.at)
+	p, next, _ = CutStatement(script, start)
 	return p, next
 }
 
@@ -35,8 +36,10 @@ func firstToken(script string, from int) token {
 	return first
 }
 
-// StatementStart returns the offset of the next statement, behind spaces, comments and semicolons.
-func StatementStart(script string, from int) int { return firstToken(script, from).at }
+// StatementStart returns the offset of the next statement, behind spaces, comments and semicolons. See startOf.
+func StatementStart(script string, from int) int {
+	return startOf(script, from, firstToken(script, from))
+}
 
 // CutStatement is NextPiece for a script that may be incomplete. open is "" if the statement ends with a semicolon, or
 // if there is none. Otherwise it names what lacks its end: "statement", "batch", "transaction", "string", "quoted name"
@@ -46,10 +49,10 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	if first.kind == end {
 		return Piece{}, len(script), ""
 	}
-	inBatch, last := beginsBatch(script, first), first
+	start, inBatch, last := startOf(script, from, first), beginsBatch(script, first), first
 	for t := scan(script, first.end); t.kind != end; last, t = t, scan(script, t.end) {
 		if isSemicolon(t) && !inBatch {
-			return pieceOf(script, first, last, t.at), t.end, ""
+			return pieceOf(script, start, last, t.at), t.end, ""
 		}
 		if last.isWord("apply") && t.isWord("batch") || last.isWord("commit") && t.isWord("transaction") {
 			inBatch = false
@@ -69,7 +72,7 @@ func CutStatement(script string, from int) (p Piece, next int, open string) {
 	default:
 		open = "statement"
 	}
-	return pieceOf(script, first, last, len(script)), len(script), open
+	return pieceOf(script, start, last, len(script)), len(script), open
 }
 
 // beginsBatch reports whether a CQL batch or transaction begins with a token.
