@@ -417,4 +417,5 @@ func TestAWalkOfAnIndexThatFiltersEveryRowIsAScan(t *testing.T) {
 		"INSERT INTO t SELECT n, n, n FROM generate_series(1, 30) n")
 	c.cql("SELECT id FROM t x WHERE n > 0 ORDER BY at LIMIT 1", "1")
 	c.cql("SELECT id FROM t x WHERE n > 99 ORDER BY at LIMIT 1", "ok This query scans the whole table .*")
+	c.cql("SELECT max(at) FROM t x WHERE n > 99", ".* This query scans the whole table .*")
 }

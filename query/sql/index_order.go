@@ -176,7 +176,9 @@ func (n *InOrder) Walks(x *eval.Run) (walks []Walk) {
 		if by == nil || by.findsOne() {
 			return nil
 		}
-		w.Filters = by.narrowness() == 0 && byKey == nil && len(s.Where) > 0
+		// The index of a min or max also leaves out NULL, which is no condition of the scan.
+		narrows := len(by.where) > 0 || by.narrowness() > 0 && !by.uses.And(eval.ColumnsOf(s.Where...)).Empty()
+		w.Filters = !narrows && byKey == nil && len(s.Where) > 0
 		if w.Wanted, w.Rival = max(1, n.top.Wanted(x)), math.Inf(1); byKey == nil {
 			if rival := s.byIndex(x, by.uses); rival != nil {
 				w.Rival = rival.cost
