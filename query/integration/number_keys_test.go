@@ -30,6 +30,22 @@ func TestEqualNumbersNameOneCounter(t *testing.T) {
 	}
 }
 
+// A driver writes the parameters of a simple statement into its text.
+func TestALiteralNamesTheCounterOfItsNumber(t *testing.T) {
+	c := startTwoClients(t)
+	c.script("CREATE TABLE c (k numeric PRIMARY KEY, n counter); UPDATE c SET n = n + 1 WHERE k = 1")
+	c.cql("BEGIN COUNTER BATCH UPDATE c SET n = n + 2 WHERE k = 1.0; UPDATE c SET n = n + 4 WHERE k IN (1.00, 1) APPLY BATCH", "ok")
+	c.want("SELECT string_agg(k || '=' || n, ' ') FROM c", "1=7")
+	c.cql("DELETE FROM c WHERE k = 1.000", "ok")
+	c.want("SELECT count(*)::text FROM c", "0")
+}
+
+func TestAScanWarningDoesNotAskForTheGivenKey(t *testing.T) {
+	c := startMatching(t, "CREATE TABLE ks.t (k decimal PRIMARY KEY, v int)")
+	c.cql("SELECT v FROM ks.t x WHERE k = 1", "ok .* give a selective condition .* column k is of type decimal.*")
+	c.cql("SELECT v FROM ks.t x WHERE v = 1", "ok .* give its partition key .*")
+}
+
 func TestAWriteWithATimestampMissesNoEqualNumber(t *testing.T) {
 	c := startTwoClients(t)
 	c.script("CREATE TABLE t (k numeric PRIMARY KEY, v int); INSERT INTO t VALUES (1.00, 7)")

@@ -99,6 +99,11 @@ func isCounterNumber(t *schema.Table, c *schema.Column) bool {
 	return c.Kind == schema.PartitionKey && c.Type.Kind == types.Decimal && t.SQL && t.IsCounter()
 }
 
+// namesOneCounter reports whether a write's relation is on such a column. SQL would write to the same form of its number.
+func (c *compiler) namesOneCounter(r *Relation) bool {
+	return r.plain() && isCounterNumber(c.table, r.Columns[0])
+}
+
 // HasCounterNumbers reports whether isCounterNumber holds for a column of a table.
 func HasCounterNumbers(t *schema.Table) bool {
 	return slices.ContainsFunc(t.PartitionKey, func(c *schema.Column) bool { return isCounterNumber(t, c) })

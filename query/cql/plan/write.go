@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
@@ -311,7 +312,7 @@ func (c *compiler) update(st *cql.Update) (*Write, error) {
 func (c *compiler) modified(where []cql.Relation, w *Write, kind string) error {
 	list, err := c.relations(where)
 	if err == nil && w.Timestamp == nil {
-		err = c.leaveToSQL(list, nil)
+		err = c.leaveToSQL(slices.DeleteFunc(slices.Clone(list), c.namesOneCounter), nil)
 	} else if err == nil {
 		err = c.checkStampedKeys(list)
 	}
