@@ -32,7 +32,7 @@ var cqlRoutes = []route{
 	}},
 	{"shell_csv", func(t *trial) {
 		for s, text := range t.shellFields("SELECT * FROM " + t.source()) {
-			reading := formats.Reading{Type: s.of, Decimal: '.'}
+			reading := formats.Reading{Type: s.of, Spelling: formats.Spelling{Decimal: '.'}}
 			value, err := reading.Parse(text, true)
 			t.expect(s, value, err)
 		}

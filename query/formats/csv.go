@@ -26,25 +26,13 @@ type Record struct {
 	Bad        string   // why it is no CSV, or empty; then Fields is empty
 	AfterBlank bool     // a blank row is before it
 	Missing    int      // fields at the end that the row lacks: they were added, empty, and are null
-	Total      bool     // it is the last row, or followed by such only, and looks like one of totals
-	Footnote   bool     // as Total, but it looks like a footnote
+	Aside      Aside    // why it may be no row
 }
 
 // reject turns a record into a malformed one.
 func (r *Record) reject(reason string) *Record {
 	r.Bad, r.Fields, r.Quoted = reason, r.Fields[:0], r.Quoted[:0]
 	return r
-}
-
-// TotalInQuotes says whether the word for totals is in quotes: then it may be a text like others.
-func (r *Record) TotalInQuotes() bool {
-	at := r.firstFilled()
-	return at >= 0 && r.Quoted[at]
-}
-
-// firstFilled returns the index of the first field with more than blanks, or -1.
-func (r *Record) firstFilled() int {
-	return slices.IndexFunc(r.Fields, func(s string) bool { return strings.TrimSpace(s) != "" })
 }
 
 func (r *Record) lastLine() int64 { return r.Line + int64(strings.Count(r.Raw, "\n")) }
@@ -92,7 +80,7 @@ func (r *CSVReader) Read() (*Record, error) {
 		}
 		rec := &r.record
 		rec.Raw, rec.Line, rec.Bad = string(raw), line, bad
-		rec.Missing = 0
+		rec.Missing, rec.Aside = 0, Aside{}
 		rec.Fields, rec.Quoted = rec.Fields[:0], rec.Quoted[:0]
 		if bad == "" {
 			if rec.Bad = r.fields(); len(rec.Fields) > MaxFields {
@@ -283,7 +271,7 @@ func (r *lineReader) next(find func([]byte) (at int, open bool)) (raw []byte, li
 		case r.eof && r.partial && r.line > 0: // a part of the first row is better than no sample at all
 			return nil, 0, "", io.EOF
 		case r.eof && !open:
-			raw, line = r.take(len(b), len(b))
+			raw, line = r.take(len(bytes.TrimSuffix(b, []byte{'\n'})), len(b)) // Rows that end in CR may have a last LF.
 			return raw, line, "", nil
 		case r.eof:
 			return r.cut(b)
@@ -355,7 +343,7 @@ func (r *lineReader) fill() error {
 	}
 	if !r.begun && r.stop >= 3 {
 		r.begun = true
-		if bytes.HasPrefix(r.buf[:r.stop], []byte("\xEF\xBB\xBF")) {
+		if bytes.HasPrefix(r.buf[:r.stop], []byte(utf8Mark)) {
 			r.start = 3
 		}
 	}
@@ -405,13 +393,19 @@ func (w *CSVWriter) WriteNullable(fields [][]byte, null string) error {
 		case f == nil:
 			w.buf = append(w.buf, null...)
 		case w.appendSafe(i, f, false):
-		case string(f) == null || isSpecial(f) || w.Names != nil && w.rows < headerRows && w.isName(f):
+		case string(f) == null || isSpecial(f) || isFootnote(fields, i) || w.Names != nil && w.rows < headerRows && w.isName(f):
 			w.buf = appendQuoted(w.buf, f)
 		default:
 			w.buf = AppendCSVField(w.buf, f, w.delimiter)
 		}
 	}
 	return w.endRow()
+}
+
+// isFootnote reports whether a field is the only value of its row, and begins as a footnote does.
+func isFootnote(fields [][]byte, i int) bool {
+	filled := func(f []byte) bool { return f != nil }
+	return !slices.ContainsFunc(fields[:i], filled) && !slices.ContainsFunc(fields[i+1:], filled) && footnoteMark.Match(fields[i])
 }
 
 func (w *CSVWriter) isName(f []byte) bool {

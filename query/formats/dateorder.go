@@ -5,22 +5,24 @@ import (
 	"slices"
 )
 
-// orderEvidence is what a column's dates say about the order of day, month and year.
+// orderEvidence is what a column's dates say about the order of day, month and year, and about their century.
 type orderEvidence struct {
-	n       int      // dates that don't show their order by a month's name or a leading year
-	misfits [3]votes // those of them that each of the orders cannot read
-	open    votes    // those that are different days in different orders
-	dotted  votes    // the open ones that have dots
-	other   votes    // the open ones that have none
+	n       int         // dates that don't show their order by a month's name or a leading year
+	misfits [3]examples // those of them that each of the orders cannot read
+	open    examples    // those that are different days in different orders
+	dotted  int         // the open ones that have dots
+
+	short    examples    // dates with a year of two digits
+	disputed [3]examples // those of them whose year is disputed, in each of the orders
 }
 
 // fits returns the orders in which a date is a day of the calendar, and whether it is the same day in all of them.
 func (m *moment) fits() (fits []Order, same bool) {
 	same = true
 	for _, o := range orders {
-		if day, ok := m.in(o); ok {
+		if day, ok := m.in(o, 0); ok {
 			fits = append(fits, o)
-			first, _ := m.in(fits[0])
+			first, _ := m.in(fits[0], 0)
 			same = same && first.Equal(day)
 		}
 	}
@@ -29,45 +31,62 @@ func (m *moment) fits() (fits []Order, same bool) {
 
 func (o *orderEvidence) add(m *moment, e Example) {
 	fits, same := m.fits()
-	if m.order != "" || len(fits) == 0 {
+	if len(fits) == 0 {
 		return
 	}
-	o.n++
+	if m.short {
+		o.short.add(e)
+	}
 	for i, order := range orders {
 		if !slices.Contains(fits, order) {
 			o.misfits[i].add(e)
+		} else if day, _ := m.in(order, 0); m.short && isDisputed(day) {
+			o.disputed[i].add(e)
 		}
 	}
-	if same {
-		return
+	if m.order == "" {
+		o.n++
 	}
-	if o.open.add(e); m.dots {
-		o.dotted.add(e)
-	} else {
-		o.other.add(e)
+	if !same {
+		o.open.add(e)
+	}
+	if !same && m.dots {
+		o.dotted++
 	}
 }
 
-func (o *orderEvidence) against(order Order) *votes { return &o.misfits[slices.Index(orders, order)] }
+// fitting returns the orders that read all dates.
+func (o *orderEvidence) fitting() []Order {
+	return slices.DeleteFunc(slices.Clone(orders), func(order Order) bool { return o.misfits[slices.Index(orders, order)].n > 0 })
+}
 
-// decide returns the order that fails on far fewer dates than any other. Dates with dots have the day first, unless
-// strong evidence overrules that. The order is "" without a doubt if the dates need none.
-func (o *orderEvidence) decide() (order Order, doubt string) {
-	ranked := slices.Clone(orders)
-	slices.SortStableFunc(ranked, func(a, b Order) int { return o.against(a).n - o.against(b).n })
-	best, next := ranked[0], ranked[1]
-	dotted, notDayFirst := !o.dotted.isRare(o.open.n), o.against(DMY).among(o.n)
-	switch {
-	case dotted && notDayFirst == negligible && o.other.isRare(o.open.n):
-		return DMY, ""
-	case isBulk(o.against(next).n, o.against(best).n) && (!dotted || best == DMY || notDayFirst == strong):
-		return best, ""
-	case o.against(best).n > 0:
-		return "", fmt.Sprintf("%s is no date in the order %s, and %s is none in the order %s: pass --dates %s or "+
-			"--dates %s to choose", o.against(best).first[0], best, o.against(next).first[0], next, best, next)
-	case o.open.n > 0:
-		return "", fmt.Sprintf("%s may have the day or the month first: pass --dates dmy or --dates mdy to choose",
-			o.open.examples())
+// decide returns the only order that reads all dates. Dates with dots have the day first, or else they are a question.
+// The order is "" without a doubt if the dates need none.
+func (o *orderEvidence) decide() (order Order, assumed bool, doubt string) {
+	switch fitting := o.fitting(); {
+	case len(fitting) == 0:
+		return "", false, fmt.Sprintf("%s is no date in the order dmy, and %s is none in the order mdy: pass --dates "+
+			"dmy or --dates mdy to choose", o.misfits[0].first[0], o.misfits[1].first[0])
+	case len(fitting) == 1 && (fitting[0] == DMY || o.dotted == 0):
+		return fitting[0], false, ""
+	case o.open.n == 0:
+		return "", false, ""
+	case fitting[0] == DMY && o.dotted == o.open.n:
+		return DMY, true, ""
 	}
-	return "", ""
+	return "", false, fmt.Sprintf("%s may have the day, the month or the year first: pass --dates dmy, --dates mdy or "+
+		"--dates ymd to choose", &o.open)
+}
+
+// centuryDoubt returns the question about the years of two digits that are disputed in an order, or "".
+func (o *orderEvidence) centuryDoubt(order Order) string {
+	at := max(0, slices.Index(orders, order))
+	if o.disputed[at].n == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s may be in either century: %s", &o.disputed[at], centuryAdvice(orders[at]))
+}
+
+func centuryAdvice(order Order) string {
+	return fmt.Sprintf("pass --dates %s-1930 for the years 1930 to 2029, or --dates %[1]s-2000 for 2000 to 2099", order)
 }

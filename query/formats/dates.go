@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +29,6 @@ type moment struct {
 	clock time.Duration
 	zone  time.Duration
 	timed bool
-	vague bool // a word only begins like a month or weekday, as market and monitor do
 }
 
 // monthNames has each month in English, German, French, Spanish, Portuguese, Italian and Dutch.
@@ -71,22 +71,10 @@ func abbreviations(lists []string) map[string]int {
 	return numbers
 }
 
-// lookUp returns the number of a month or weekday, or 0. Other languages' names are known by their first three letters.
-func (m *moment) lookUp(names map[string]int, word string) int {
-	word = strings.ToLower(word)
-	if n := names[word]; n > 0 {
-		return n
-	}
-	letters := []rune(word)
-	n := names[string(letters[:min(len(letters), 3)])]
-	m.vague = m.vague || n > 0
-	return n
-}
-
 // parseMoment reads a date as people type it, with or without a time.
 func parseMoment(s string) (m moment, ok bool) {
 	s = strings.TrimSpace(s)
-	if i := strings.IndexAny(s, ", "); i >= 3 && s[0] > '9' && m.lookUp(weekdays, strings.TrimSuffix(s[:i], ".")) > 0 {
+	if i := strings.IndexAny(s, ", "); i >= 3 && s[0] > '9' && weekdays[strings.ToLower(strings.TrimSuffix(s[:i], "."))] > 0 {
 		s = strings.TrimLeft(s[i:], ", ")
 	}
 	var widths [3]int
@@ -107,8 +95,8 @@ func parseMoment(s string) (m moment, ok bool) {
 		switch {
 		case err == nil && word != "" && len(word) <= 4 && len(word) != 3:
 			m.part[i], widths[i] = int(v), len(word)
-		case named < 0 && i < 2 && m.lookUp(months, word) > 0:
-			m.part[i], named = m.lookUp(months, word), i
+		case named < 0 && i < 2 && months[strings.ToLower(word)] > 0:
+			m.part[i], named = months[strings.ToLower(word)], i
 		default:
 			return m, false
 		}
@@ -234,8 +222,15 @@ func (m *moment) parseZone(s string) bool {
 	return false
 }
 
-// in gives the day in an order; ok is false where there is no such day. Years of two digits are those from 1930 to 2029, as in spreadsheets.
-func (m *moment) in(order Order) (day time.Time, ok bool) {
+// Spreadsheets read a year of two digits as one from 1930 on, and POSIX as one from 1969 on.
+const spreadsheetYear, posixYear = 1930, 1969
+
+// isDisputed reports whether programs disagree about the century of a day whose year had two digits.
+func isDisputed(day time.Time) bool { return day.Year() < posixYear }
+
+// in gives the day in an order; ok is false where there is no such day. A year of two digits is one of the hundred from
+// fromYear on, which is spreadsheetYear by default.
+func (m *moment) in(order Order, fromYear int) (day time.Time, ok bool) {
 	if m.order != "" {
 		order = m.order
 	}
@@ -257,9 +252,8 @@ func (m *moment) in(order Order) (day time.Time, ok bool) {
 		if y > 99 {
 			return day, false
 		}
-		if y += 1900; y < 1930 {
-			y += 100
-		}
+		fromYear = cmp.Or(fromYear, spreadsheetYear)
+		y = fromYear + (y+100-fromYear%100)%100
 	}
 	day = time.Date(y, time.Month(mo), d, 0, 0, 0, 0, time.UTC)
 	return day, y > 0 && day.Day() == d && day.Month() == time.Month(mo)

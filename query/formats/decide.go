@@ -3,109 +3,127 @@ package formats
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
+	"time"
 )
 
 // Decide tells how each column is read. It is an error, that names two rows and the option which decides, where values allow two readings.
 func (s *Study) Decide(f *File) ([]Reading, error) {
-	if units, doubted := s.units(f); units {
-		f.skip, f.unitsLine, f.unitsDoubted = s.first.Line, s.first.Line, doubted
-		if !doubted {
-			f.note("line %d contains units and was skipped: %s; to read it as data, pass --header with the header's "+
-				"line number", s.first.Line, clip(s.first.Raw))
-		}
-	} else if s.first != nil {
-		s.add(s.first, s.bind)
-	}
-	s.first, s.decided = nil, true
 	for _, name := range s.unknown {
 		f.note("--dates names %s, which is no column of this load", clip(name))
 	}
+	if f.o.Rejects != nil {
+		s.given.Null = cmp.Or(s.given.Null, f.o.Rejects.Null)
+	}
+	f.decided = Conventions{Null: s.given.Null, QuotesAll: f.strict && !s.plain, Columns: map[string]Spelling{}}
 	var doubts []string
-	all := make([]Reading, len(s.columns))
+	all, file := make([]Reading, len(s.columns)), s.marks()
 	for i := range s.columns {
 		c := &s.columns[i]
-		var doubt string
-		if all[i], doubt = s.reading(f, c); doubt != "" {
+		spelling, doubt := s.spelling(f, c, file)
+		all[i] = Reading{Type: c.Type, Spelling: spelling, null: s.given.Null, words: f.quotesTexts, strict: f.decided.QuotesAll}
+		if doubt != "" {
 			doubts = append(doubts, c.Name+": "+doubt)
-		} else {
-			s.note(f, c, &all[i])
+		} else if spelling != (Spelling{}) {
+			f.decided.Columns[c.Name] = spelling
 		}
+		c.proved = max(c.numbers.points.n, c.numbers.commas.n) > 1
+		c.note(f, &all[i])
 	}
 	if len(doubts) > 0 {
 		return nil, fmt.Errorf("%w: %s", ErrDoubt, strings.Join(doubts, "\n"))
 	}
-	if f.strict && !s.plain && s.given.Null == nil {
+	if f.decided.QuotesAll && s.given.Null == nil {
 		f.note(`every field is in quotes, so "" is read as null`)
 	}
 	return all, nil
 }
 
-// reading decides how one column is read.
-func (s *Study) reading(f *File, c *evidence) (r Reading, doubt string) {
-	r = Reading{Type: c.Type, null: s.given.Null, words: f.sheet == nil, strict: f.strict && !s.plain}
+func (s *Study) marks() (file marks) {
+	for i := range s.columns {
+		file.add(&s.columns[i].numbers)
+	}
+	return file
+}
+
+// spelling decides how one column is written: as the user says, or as in the file that the rows were rejected from,
+// or as its values show.
+func (s *Study) spelling(f *File, c *evidence, file marks) (p Spelling, doubt string) {
+	if f.o.Rejects != nil {
+		p = f.o.Rejects.Columns[c.Name]
+	}
 	switch {
-	case c.Type.IsText() && r.words:
-		doubt = s.nulls(c)
 	case isNumber(c.Type):
-		r.Unit = c.numbers.unit()
-		r.Decimal, doubt = s.decimal(c, f.dialect.Delimiter)
+		if !c.numbers.currencies {
+			p.Currency = cmp.Or(p.Currency, c.numbers.currency)
+		}
+		if p.Decimal = cmp.Or(s.given.Decimal, p.Decimal); p.Decimal == 0 {
+			p.Decimal, p.Assumed, doubt = c.numbers.decide(file, f.dialect.Delimiter, isInteger(c.Type))
+		}
 	case isDate(c.Type):
-		var unitDoubt string
-		r.Order, doubt = c.decideOrder()
-		r.Count, unitDoubt = c.decideCount()
-		doubt = cmp.Or(doubt, unitDoubt)
-	}
-	return r, doubt
-}
-
-// nulls doubts NA among short codes: it may be Namibia.
-func (s *Study) nulls(c *evidence) string {
-	if s.missing || c.nulls.n == 0 || c.texts || !c.codes || s.given.Null != nil {
-		return ""
-	}
-	return fmt.Sprintf("%s may be a code like the other values, or mean null: pass --null NA to read it as "+
-		"null, or --null '' to keep it", c.nulls.first[0])
-}
-
-func (c *evidence) decideOrder() (order Order, doubt string) {
-	if slices.Contains(orders, Order(c.given)) {
-		return Order(c.given), ""
-	}
-	return c.order.decide()
-}
-
-func (c *evidence) decideCount() (count Count, doubt string) {
-	if slices.Contains(counts, Count(c.given)) {
-		return Count(c.given), ""
-	}
-	if count = c.counts.decide(); count == "" && c.counts.all.n > 0 {
-		doubt = fmt.Sprintf("%s are numbers, and their time unit is unknown: pass --dates with one of %s",
-			c.counts.all.examples(), joined(counts))
-	}
-	return count, doubt
-}
-
-// note reports what was guessed about a column.
-func (s *Study) note(f *File, c *evidence, r *Reading) {
-	if r.Unit != "" {
-		f.note("%s: the unit %s next to the numbers is dropped", c.Name, r.Unit)
-	}
-	s.noteDecimal(f, c, r.Decimal)
-	if r.Count == "" || r.Count == Count(c.given) {
-		return
-	}
-	const layout = "2006-01-02 15:04:05"
-	at := slices.Index(counts, r.Count)
-	first := c.counts.fitting[at].first[0]
-	if t, ok := r.Count.at(first.Text); ok && r.Count != Digits && r.Count != Raw {
-		f.note("%s is read as %s: %s is %s; pass --dates to override this", c.Name, r.Count, first.Text, t.Format(layout))
-	}
-	// An outlier that is no date at all is rejected.
-	for _, e := range c.counts.against[at].first {
-		if t, ok := r.Count.at(e.Text); ok {
-			f.note("%s: %s is far from the column's other values, and is read like them: as %s", c.Name, e, t.Format(layout))
+		p.Order, p.Count = cmp.Or(c.given.Order, p.Order), cmp.Or(c.given.Count, p.Count)
+		p.FromYear = cmp.Or(c.given.FromYear, p.FromYear)
+		if p.Order == "" {
+			p.Order, p.Assumed, doubt = c.order.decide()
+		}
+		if p.Count == "" && doubt == "" {
+			p.Count, doubt = c.counts.decide()
+		}
+		if p.FromYear == 0 && doubt == "" {
+			doubt = c.order.centuryDoubt(p.Order)
 		}
 	}
+	return p, doubt
+}
+
+// note reports what was concluded about a column.
+func (c *evidence) note(f *File, r *Reading) {
+	if r.Currency != "" {
+		f.note("%s: the sign %s next to the numbers is dropped", c.Name, r.Currency)
+	}
+	if c.nulls.n > 0 && r.null == nil && !r.words {
+		f.note("%s: %s is kept as text; --null %s reads it as null", c.Name, c.nulls.first[0], c.nulls.first[0].Text)
+	}
+	if c.order.short.n > 0 && r.FromYear == 0 {
+		f.note("%s: years of two digits are read as 1969 to 2029; pass an order with another first year, such as "+
+			"--dates dmy-1900, to override this", c.Name)
+	}
+	if r.Count == "" || r.Count == c.given.Count || r.Count == Digits || r.Count == Raw || c.counts.all.n == 0 {
+		return
+	}
+	first := c.counts.all.first[0].Text
+	if t, ok := r.Count.at(first); ok {
+		f.note("%s is read as %s: %s is %s; pass --dates to override this", c.Name, r.Count, first, t.Format(time.DateTime))
+	}
+}
+
+// contradiction is the error for a reading of the sample that later rows disprove. The advice names the flag.
+func contradiction(advice string) error {
+	return fmt.Errorf("%w: later rows put in doubt how it was read, so any rows that were loaded may have wrong "+
+		"values: %s", ErrDoubt, strings.TrimPrefix(advice, ErrDoubt.Error()+": "))
+}
+
+// Verify compares the readings that Decide returned with all values that the study has seen since. It fails if values
+// with two readings were loaded, and the whole input doesn't bear out the reading that was used.
+func (s *Study) Verify(f *File, used []Reading) error {
+	file := s.marks()
+	for i := range s.columns {
+		c, was := &s.columns[i], &used[i]
+		now, doubt := s.spelling(f, c, file)
+		switch {
+		case c.empty && was.strict && s.plain && s.given.Null == nil:
+			doubt = `"" was read as null, but not every field is in quotes: pass --null '' to keep empty strings`
+		case c.numbers.either.n > 0 && now.Decimal != cmp.Or(was.Decimal, '.') && !c.proved:
+			doubt = cmp.Or(doubt, fmt.Sprintf("pass --decimal %c for %s", now.Decimal, c.numbers.either.first[0]))
+		case c.order.open.n > 0 && was.Order != "" && now.Order != was.Order:
+			doubt = cmp.Or(doubt, fmt.Sprintf("pass --dates %s for %s", now.Order, c.order.open.first[0]))
+		case was.Count != "" && now.Count != was.Count:
+			doubt = cmp.Or(doubt, fmt.Sprintf("pass --dates %s or --dates %s to choose", was.Count, now.Count))
+		default:
+			c.note(f, was)
+			continue
+		}
+		return contradiction(c.Name + ": " + doubt)
+	}
+	return nil
 }

@@ -24,6 +24,9 @@ var sniffBytes = SampleBytes / 8
 
 // openText finds out what the sample tells about a file of CSV.
 func (f *File) openText() error {
+	if f.o.Rejects != nil && f.openRejects() {
+		return nil
+	}
 	if err := f.growSample(MaxRowBytes, hasTwoRows); err != nil {
 		return err
 	}
@@ -94,15 +97,15 @@ func rowEnd(text []byte) byte {
 		switch {
 		case c == '"':
 			quoted = !quoted
-		case c == '\r' && i+1 < len(text) && text[i+1] == '\n':
+		case c == '\r' && i+1 < len(text) && text[i+1] == '\n' && returns == 0:
 			return '\n'
 		case c == '\n' && !quoted:
 			feeds++
-		case c == '\r' && !quoted:
+		case c == '\r' && !quoted && (i+1 == len(text) || text[i+1] != '\n'):
 			returns++
 		}
 	}
-	if returns > feeds {
+	if returns > feeds || returns > 0 && feeds == 1 && text[len(text)-1] == '\n' {
 		return '\r'
 	}
 	return '\n'
@@ -162,56 +165,85 @@ func (f *File) sniff() error {
 	if best.Spaced {
 		f.note("the spaces after each delimiter are dropped; --keep-spaces keeps them")
 	}
-	if f.o.Quote == 0 {
-		best = f.trySingleQuotes(text, best)
+	best, err := f.trySingleQuotes(text, best)
+	if err == nil && !best.divided {
+		err = f.checkOneColumn(text, best)
 	}
-	f.dialect = best.Dialect
-	f.strict = best.strict
-	if f.o.Escape == EscapeAuto {
-		return f.judgeBackslashes()
+	f.dialect, f.strict = best.Dialect, best.strict
+	if err != nil || f.o.Escape != EscapeAuto {
+		return err
+	}
+	return f.judgeBackslashes()
+}
+
+// otherDelimiters are not detected, because texts have them too.
+var otherDelimiters = []string{" ", "::", ":", "^", "~", "\x01", "\x1f", ",", ";", "|"}
+
+// checkOneColumn doubts that a file has one column if another delimiter divides all its lines alike.
+func (f *File) checkOneColumn(text []byte, one fit) error {
+	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
+	named := len(f.o.Columns) > 0 || f.o.Known != nil && (f.o.Header != HeaderAuto || one.named > 0)
+	if named || f.o.Delimiter != 0 || f.o.Format == TSV || len(lines) < 2 || one.quoted > 0 && one.plain == 0 || kindOf(lines[0]).isValue() {
+		return nil
+	}
+	for _, delimiter := range otherDelimiters {
+		width := func(line string) int {
+			if delimiter == " " {
+				return len(strings.Fields(line))
+			}
+			return 1 + strings.Count(line, delimiter)
+		}
+		n := width(lines[0])
+		if n < 2 || slices.ContainsFunc(lines, func(line string) bool { return width(line) != n }) {
+			continue
+		}
+		question := fmt.Sprintf("the delimiter is unknown, but %q divides each line into %d fields", delimiter, n)
+		whole := Choice{"delimiter", "tab", "the file has one column"}
+		if len(delimiter) > 1 {
+			return &Doubt{question + " (--delimiter takes one character, so replace it in the file)", []Choice{whole}}
+		}
+		return &Doubt{question, []Choice{{"delimiter", delimiter, "it separates the fields"}, whole}}
 	}
 	return nil
 }
 
 // trySingleQuotes prefers single quotes where no field is in double quotes, and they either make the rows more alike or
-// enclose every value of a column.
-func (f *File) trySingleQuotes(text []byte, double fit) fit {
-	if double.quoted > 0 || bytes.IndexByte(text, '\'') < 0 {
-		return double
+// enclose every field. If they only enclose a value of nearly every row, they may as well belong to those values.
+func (f *File) trySingleQuotes(text []byte, double fit) (fit, error) {
+	if f.o.Quote != 0 || double.quoted > 0 || bytes.IndexByte(text, '\'') < 0 {
+		return double, nil
 	}
 	d := double.Dialect
 	d.Quote = '\''
-	single := f.try(text, d)
-	better := single.score > double.score || single.score == double.score && single.quotedColumn > 0
-	if !better || single.quoted == 0 || single.bad > double.bad {
-		return double
+	switch single := f.try(text, d); {
+	case single.quoted == 0 || single.bad > double.bad || single.score < double.score:
+	case single.score > double.score || single.strict:
+		f.note(`fields are in single quotes; --quote '"' keeps these as part of the values`)
+		return single, nil
+	case single.quoted >= max(2, single.rows-1):
+		return double, &Doubt{"its values have single quotes around them",
+			[]Choice{{"quote", "'", "these enclose the fields"}, {"quote", `"`, "they belong to the values"}}}
 	}
-	if single.score == double.score {
-		f.quotedColumn = single.quotedColumn
-	}
-	f.note(`fields are in single quotes; --quote '"' keeps these as part of the values`)
-	return single
+	return double, nil
 }
 
 // fit is how well a dialect suits a sample.
 type fit struct {
 	Dialect
-	score        float64
-	strict       bool
-	quoted, bad  int  // fields, and rows
-	quotedColumn int  // the first column, from 1, with quotes around all its values, two at least
-	divided      bool // some row has several fields
-	flawless     bool // all rows are well-formed, and have the same number of fields, several
-	crowded      bool // the first row has more than MaxFields
+	tally
+	score    float64
+	strict   bool
+	divided  bool // some row has several fields
+	flawless bool // all rows are well-formed, and have the same number of fields, several
+	crowded  bool // the first row has more than MaxFields
 }
 
 // tally counts what a dialect makes of a sample.
 type tally struct {
 	widths                  map[int]int // rows by their number of fields
 	rows, bad, named        int
-	plain, quoted, needless int   // fields: without quotes, with them, and with them for no reason
-	delimiters              int   // between fields
-	inQuotes                []int // by column, below the first row; -1 once a value has none
+	plain, quoted, needless int // fields: without quotes, with them, and with them for no reason
+	delimiters              int // between fields
 
 	before int     // fields of the row before
 	titles int     // rows of one field at the top, or next to a blank line
@@ -224,20 +256,11 @@ func (t *tally) add(rec *Record, delimiter byte) {
 	t.widths[width]++
 	t.delimiters += width - 1
 	for i, quoted := range rec.Quoted {
-		if i == len(t.inQuotes) {
-			t.inQuotes = append(t.inQuotes, 0)
-		}
 		if !quoted {
 			t.plain++
-			if t.rows > 1 && rec.Fields[i] != "" && !textNulls[rec.Fields[i]] {
-				t.inQuotes[i] = -1
-			}
 			continue
 		}
 		t.quoted++
-		if t.inQuotes[i] >= 0 {
-			t.inQuotes[i]++
-		}
 		if !needsQuotes([]byte(rec.Fields[i]), delimiter) {
 			t.needless++
 		}
@@ -303,10 +326,9 @@ func (f *File) try(text []byte, d Dialect) fit {
 			top, t.named = rec.clone(), n
 		}
 	}
-	c.score, c.quoted, c.bad, c.divided = t.score(), t.quoted, t.bad, t.delimiters > 0
+	c.score, c.tally, c.divided = t.score(), t, t.delimiters > 0
 	c.flawless = c.divided && t.rows > 1 && t.bad == 0 && len(t.widths) == 1
 	c.strict = t.plain == 0 && t.needless > 0 && t.rows > 1
-	c.quotedColumn = 1 + slices.IndexFunc(t.inQuotes, func(n int) bool { return n > 1 })
 	if t.named > 0 && t.widths[t.named] == t.rows {
 		c.score += 1.5 // The file is valid for the table as it stands, even with one column.
 	}
@@ -344,7 +366,7 @@ func (f *File) named(fields []string) (n int) {
 func (f *File) reader(r io.Reader, d Dialect) *CSVReader {
 	c := NewCSVReader(r, d.Delimiter)
 	c.escape, c.spaced = d.Escape, d.Spaced
-	c.sheet = f.sheet != nil
+	c.sheet = f.isSheet()
 	if d.Escape == EscapeAuto {
 		c.escape = EscapeNone
 	}

@@ -1,8 +1,9 @@
 package formats
 
 import (
+	"cmp"
+	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,25 +83,14 @@ func (c Count) at(s string) (t time.Time, ok bool) {
 type countRange struct {
 	count     Count
 	low, high float64
-	perSecond float64 // 0 if the unit isn't counted from 1970
 }
 
 // countRanges don't overlap. They end in 2200, and begin in 1930 for spreadsheets and in 1973 for the others.
 var countRanges = []countRange{
-	{Serial, 10959, 109574, 0}, {Seconds, 1e8, 7.258e9, 1}, {Millis, 1e11, 7.258e12, 1e3},
-	{Micros, 1e14, 7.258e15, 1e6}, {Nanos, 1e17, 7.258e18, 1e9},
+	{Serial, 10959, 109574}, {Seconds, firstEpoch, 7.258e9}, {Millis, 1e11, 7.258e12}, {Micros, 1e14, 7.258e15}, {Nanos, 1e17, 7.258e18},
 }
 
-// Programs write the first and the last day of their calendar for "always" and "never". These are in seconds.
-const firstDay, lastDay, daySeconds = -62135596800, 253402214400, 86400
-
-func (r countRange) contains(v float64) bool {
-	if r.perSecond == 0 {
-		return v >= r.low && v < r.high
-	}
-	seconds := v / r.perSecond
-	return math.Abs(v) >= r.low && math.Abs(v) < r.high || seconds == firstDay || seconds >= lastDay && seconds <= lastDay+daySeconds
-}
+const firstEpoch = 1e8
 
 // countOf returns what a number counts, judging by that number alone, or "". day says that the column is a date.
 func countOf(text string, v float64, day bool) Count {
@@ -113,55 +103,38 @@ func countOf(text string, v float64, day bool) Count {
 		return Raw
 	}
 	for _, r := range countRanges {
-		if r.contains(v) {
+		if size := math.Abs(v); size >= r.low && size < r.high && (v > 0 || r.count != Serial) {
 			return r.count
 		}
 	}
 	return ""
 }
 
-// isEarly reports whether a number that is too small for a unit's range is likely a date in that unit all the same. own
-// is what it would count otherwise. Then it has to be a midnight, as a date of birth is.
-func (c Count) isEarly(v float64, own Count) bool {
-	i := slices.IndexFunc(countRanges, func(r countRange) bool { return r.count == c })
-	if i < 0 || math.Abs(v) >= countRanges[i].low {
-		return false
-	}
-	if c == Serial {
-		return v > 0
-	}
-	return own == "" || math.Mod(v, daySeconds*countRanges[i].perSecond) == 0
-}
-
-// countEvidence is what the dates that are one number say about their unit. Its arrays are in the order of counts.
+// countEvidence is what the dates that are one number say about their unit.
 type countEvidence struct {
-	all     votes
-	fitting [7]votes
-	against [7]votes
-	excused [7]int // early dates that would otherwise count for another unit
+	all   examples
+	unit  Count // of the first number that shows one
+	mixed bool  // another number shows another unit, or is too large for its own
+	small bool  // a number is near 1970 in any unit that counts from then
 }
 
 func (c *countEvidence) add(e Example, day bool) {
+	c.all.add(e)
 	v, _ := strconv.ParseFloat(e.Text, 64)
 	own := countOf(e.Text, v, day)
-	c.all.add(e)
-	for i, count := range counts {
-		if count == own {
-			c.fitting[i].add(e)
-		} else if !count.isEarly(v, own) {
-			c.against[i].add(e)
-		} else if own != "" {
-			c.excused[i]++
-		}
+	if own == "" && math.Abs(v) < firstEpoch {
+		c.small = true
+		return
 	}
+	c.unit = cmp.Or(c.unit, own)
+	c.mixed = c.mixed || own == "" || own != c.unit
 }
 
-// decide returns the unit of the bulk of the numbers, or "".
-func (c *countEvidence) decide() Count {
-	for i, count := range counts {
-		if n := c.fitting[i].n; isBulk(n, c.against[i].n) && n > c.excused[i] {
-			return count
-		}
+// decide returns the unit that all numbers agree on. It is "" without a doubt if there are no numbers.
+func (c *countEvidence) decide() (unit Count, doubt string) {
+	epoch := c.unit != Digits && c.unit != Serial && c.unit != Raw
+	if c.all.n == 0 || c.unit != "" && !c.mixed && (epoch || !c.small) {
+		return c.unit, ""
 	}
-	return ""
+	return "", fmt.Sprintf("its numbers, such as %s, do not show one time unit: pass --dates with one of %s", &c.all, joined(counts))
 }

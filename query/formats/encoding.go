@@ -1,139 +1,137 @@
 package formats
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
-	utf "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
-
-	"github.com/nodedb/nodedb/vnodes/base/budget"
 )
 
-// decode makes UTF-8 of the sample and of what follows.
-func (f *File) decode(raw []byte, rest io.Reader, whole bool) ([]byte, io.Reader, error) {
-	enc, mark, err := f.encodingOf(raw)
-	if err == nil && !whole {
-		err = f.scanBytes(enc == nil)
-	}
+const utf8Mark = "\xEF\xBB\xBF"
+
+var errEncoding = errors.New("save the file as UTF-8, or name its encoding, such as --encoding windows-1252 for " +
+	"Western Europe, --encoding windows-1250 for Central Europe, or --encoding utf-16le")
+
+// decode returns the input as UTF-8. A byte order mark decides the encoding, or else the options do.
+func (o *Options) decode(r io.Reader) (io.Reader, error) {
+	name := cmp.Or(o.Encoding, o.Charset, "utf-8")
+	enc, err := htmlindex.Get(name)
 	if err != nil {
-		return nil, nil, err
+		return nil, fmt.Errorf("%w: unknown encoding %q: --encoding accepts utf-8, utf-16le, windows-1250 to -1258, "+
+			"iso-8859-1 to -16, macintosh, shift_jis, gb18030 and others", ErrOption, name)
 	}
-	switch raw = raw[mark:]; {
-	case enc == nil:
-		return f.decodeUndeclared(raw, rest, whole)
-	case enc == utf.UTF8:
-		return raw, rest, nil
-	case whole:
-		text, err := enc.NewDecoder().Bytes(raw)
-		return text, rest, err
+	buffered := bufio.NewReader(r)
+	mark, err := buffered.Peek(len(utf8Mark))
+	switch {
+	case err != nil && err != io.EOF:
+		return nil, fmt.Errorf("%w: %w", ErrInput, err)
+	case bytes.HasPrefix(mark, []byte("\xFF\xFE")), bytes.HasPrefix(mark, []byte("\xFE\xFF")):
+		name = "UTF-16"
+	case string(mark) == utf8Mark, enc == unicode.UTF8, strings.HasSuffix(strings.ToLower(name), "ascii"):
+		return &validText{r: buffered, name: "UTF-8"}, nil
 	}
-	// The sample may end inside a character, and a decoder may have state. So the sample is what a decoder makes of it
-	// while more may follow, and a second decoder reads the file from its start.
-	var text bytes.Buffer
-	if _, err := transform.NewWriter(&text, enc.NewDecoder()).Write(raw); err != nil {
-		return nil, nil, err
-	}
-	rest = transform.NewReader(io.MultiReader(bytes.NewReader(raw), rest), enc.NewDecoder())
-	_, err = io.CopyN(io.Discard, rest, int64(text.Len()))
-	return text.Bytes(), rest, err
+	return &validText{r: transform.NewReader(buffered, unicode.BOMOverride(enc.NewDecoder())), name: name, decoded: true}, nil
 }
 
-// encodingOf returns the encoding that a text's mark, the options or its zero bytes declare, or nil, and the length of
-// the mark.
-func (f *File) encodingOf(raw []byte) (enc encoding.Encoding, mark int, err error) {
-	little, big := utf.UTF16(utf.LittleEndian, utf.IgnoreBOM), utf.UTF16(utf.BigEndian, utf.IgnoreBOM)
-	head := raw[:min(len(raw), 4096)]
-	switch odd, even := zeros(head); {
-	case bytes.HasPrefix(raw, []byte("\xEF\xBB\xBF")):
-		return utf.UTF8, 3, nil
-	case bytes.HasPrefix(raw, []byte("\xFF\xFE")):
-		return little, 2, nil
-	case bytes.HasPrefix(raw, []byte("\xFE\xFF")):
-		return big, 2, nil
-	case f.o.Encoding != "":
-		if enc, err = htmlindex.Get(f.o.Encoding); err != nil {
-			return nil, 0, fmt.Errorf("%w: unknown encoding %q; supported are utf-8, utf-16le, windows-1250 to "+
-				"-1258, iso-8859-1 to -16, macintosh, shift_jis, gb18030 and others",
-				ErrOption, f.o.Encoding)
+// validText passes on a text up to its first invalid character, and then fails with that character's line.
+type validText struct {
+	r       io.Reader
+	name    string // of the encoding
+	decoded bool   // r is a decoder, which puts U+FFFD in the place of invalid bytes
+
+	begun          []byte // the last character, if the next read has to complete it
+	feeds, returns int
+	err            error
+}
+
+func (t *validText) Read(p []byte) (int, error) {
+	if t.err != nil {
+		return 0, t.err
+	}
+	n, err := t.r.Read(p)
+	text := p[:n]
+	if len(t.begun) > 0 {
+		text = append(t.begun, text...)
+	}
+	whole := len(text)
+	for i := len(text) - 1; err != io.EOF && i >= 0 && i > len(text)-utf8.UTFMax; i-- {
+		if !utf8.FullRune(text[i:]) {
+			whole = i
 		}
-		return enc, 0, nil
-	case isBulk(odd, even) && odd*4 > len(head):
-		return little, 0, nil
-	case isBulk(even, odd) && even*4 > len(head):
-		return big, 0, nil
 	}
-	return f.labelledEncoding(), 0, nil
+	valid := t.validLength(text[:whole])
+	t.feeds += bytes.Count(text[:valid], []byte{'\n'})
+	t.returns += bytes.Count(text[:valid], []byte{'\r'})
+	if valid < whole {
+		t.err = fmt.Errorf("line %d is not valid %s: %w", 1+max(t.feeds, t.returns), t.name, errEncoding)
+		return max(0, valid-len(t.begun)), nil
+	}
+	t.begun = append(t.begun[:0], text[whole:]...)
+	return n, err
 }
 
-// labelledEncoding returns the encoding of Options.Charset, or nil. HTTP libraries label any text as ASCII, UTF-8 or
-// ISO-8859-1, so those labels say nothing.
-func (f *File) labelledEncoding() encoding.Encoding {
-	enc, err := htmlindex.Get(f.o.Charset)
-	if err != nil || enc == utf.UTF8 || enc == charmap.Windows1252 && !strings.Contains(f.o.Charset, "1252") {
-		return nil
+// validLength returns the number of bytes before the first invalid character.
+func (t *validText) validLength(text []byte) (n int) {
+	if utf8.Valid(text) && (!t.decoded || !bytes.Contains(text, []byte("\uFFFD"))) {
+		return len(text)
 	}
-	return enc
+	for {
+		r, size := utf8.DecodeRune(text[n:])
+		if r == utf8.RuneError && (size <= 1 || t.decoded) {
+			return n
+		}
+		n += size
+	}
 }
 
-// scanBytes reads a large file once before its rows, for the evidence that needs no parser: its encoding, if that is
-// undeclared, and whether it has a backslash. It does nothing for an input that can be read only once.
-func (f *File) scanBytes(undeclared bool) error {
-	c, b := f.o.charset, f.o.backslashes
-	if c.complete || !undeclared && f.o.Escape != EscapeAuto {
-		return nil
-	}
-	in, err := f.input.again()
-	if in == nil {
+// openSample decodes the input, and reads its beginning.
+func (f *File) openSample() (err error) {
+	if f.input.r, err = f.o.decode(f.input.r); err != nil {
 		return err
 	}
-	defer in.Close()
-	if in.zstd != nil {
-		if err := in.openZstd(in.zstd, budget.From(f.o.Context)); err != nil {
-			return err
-		}
+	if f.sample, f.rest, f.whole, err = sampleOf(f.input); err != nil {
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	// The load meets an error of this reader again, and reports it after the rows that precede it.
-	for s := scanPieces(in.r); f.o.Context.Err() == nil && s.Scan(); {
-		if b.found = b.found || bytes.IndexByte(s.Bytes(), '\\') >= 0; undeclared {
-			c.add(s.Bytes())
-		}
+	f.sample = bytes.TrimPrefix(f.sample, []byte(utf8Mark))
+	if f.o.Encoding == "" && bytes.IndexByte(f.sample[:min(len(f.sample), 2)], 0) >= 0 {
+		return fmt.Errorf("%w: line 1 has zero bytes, as UTF-16 without a byte order mark has: %w", ErrInput, errEncoding)
 	}
-	c.complete, b.complete = true, !b.found
-	return context.Cause(f.o.Context)
+	return nil
 }
 
-// zeros counts the zero bytes at odd and at even places: Latin text in UTF-16 has every other byte zero.
-func zeros(b []byte) (odd, even int) {
-	for i, c := range b {
-		if c == 0 {
-			odd += i & 1
-			even += 1 - i&1
-		}
+// scanText reads a large file once before its rows, so that an invalid character is refused before the first write.
+// It also finds out whether the file has a backslash. It does nothing for an input that can be read only once.
+func (f *File) scanText() error {
+	b := f.o.backslashes
+	if f.whole || b.scanned || f.sheet != nil {
+		return nil
 	}
-	return odd, even
-}
-
-// firstHigh finds the first byte beyond ASCII.
-func firstHigh(b []byte) int {
-	i := 0
-	for ; i+8 <= len(b); i += 8 {
-		if binary.LittleEndian.Uint64(b[i:])&0x8080808080808080 != 0 {
-			break
-		}
+	b.scanned = true
+	o := *f.o
+	o.Format = NDJSON // The text is not parsed.
+	again, done, err := f.reopenWith(o)
+	if again == nil {
+		return err
 	}
-	for ; i < len(b); i++ {
-		if b[i] >= utf8.RuneSelf {
-			return i
-		}
+	defer done()
+	text, buffer := io.MultiReader(bytes.NewReader(again.sample), again.rest), make([]byte, readBytes)
+	for err == nil && o.Context.Err() == nil {
+		var n int
+		n, err = text.Read(buffer)
+		b.found = b.found || bytes.IndexByte(buffer[:n], '\\') >= 0
 	}
-	return -1
+	b.complete = !b.found
+	if errors.Is(err, errEncoding) {
+		return fmt.Errorf("%w: %w", ErrInput, err)
+	}
+	return context.Cause(o.Context) // The load meets any other error again, and reports it after the rows that precede it.
 }

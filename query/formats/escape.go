@@ -47,6 +47,7 @@ func (r *CSVReader) splitEscaped() (bad string) {
 			i++
 		}
 		field = field[:0]
+		null := strings.HasPrefix(s[i:], `\N`)
 		quoted := i < len(s) && s[i] == r.lines.quote
 		if quoted {
 			i++
@@ -80,7 +81,7 @@ func (r *CSVReader) splitEscaped() (bad string) {
 		if r.escape == EscapeCqlsh {
 			text = unescapeText(text)
 		}
-		r.field(text, quoted)
+		r.field(text, quoted || text == `\N` && !null) // An escaped backslash and an N are a text.
 		if i >= len(s) {
 			return ""
 		}

@@ -1,5 +1,5 @@
 // Package formats reads and writes tabular files: CSV, JSON, Parquet and spreadsheets. It detects a file's compression,
-// encoding, delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
+// delimiter, quoting and header row, and the number and date format of each column. Ambiguous input is an
 // error that names the option which resolves it. The package may import query/postgres, vnodes/types and
 // vnodes/base. Start reading at Open, then Decide.
 package formats
@@ -65,6 +65,10 @@ type Options struct {
 	LastLine   int64 // of the table, or ToTheEnd; 0: it is looked for
 	ShortRows  *bool // whether fields that a row lacks at its end are null; nil: if many rows lack some
 
+	// Rejects says that the input has the rejected rows of a file with these conventions. The options that describe
+	// that file's bytes and lines then have no effect.
+	Rejects *Conventions
+
 	// RowBytes bounds one row of text. The default is MaxRowBytes.
 	RowBytes int
 
@@ -73,7 +77,6 @@ type Options struct {
 
 	// Evidence that all readings of one input share.
 	backslashes *backslashes
-	charset     *charset
 }
 
 // File is an input that was looked at. Its rows are read once; those of its sample as often as one likes.
@@ -106,12 +109,13 @@ type File struct {
 	nullRows  bool   // see KeepNullRows
 	unloaded  bool   // a workbook as Writer left it: a header, and then nothing but data
 
-	header       *shape // its first row, or nil
-	unitsLine    int64  // the line below the header that has units, or 0
-	unitsDoubted bool   // that line could also be a row
-	quotedColumn int    // the column, from 1, that is the only evidence for single quotes; or 0
-	skipped      int64  // see Skipped
-	skips        []Skip
+	header      *shape      // its first row, or nil
+	nextHeader  int64       // the line of a second table's header, or 0
+	unitsLine   int64       // the line below the header that has units, or 0
+	quotesTexts bool        // every text is in quotes, as R writes them, so that NA without quotes is none
+	decided     Conventions // what Study.Decide has found
+	skipped     int64       // see Skipped
+	skips       []Skip
 
 	wrapper   *outline // the JSON object that has the rows in a member, or nil
 	unwrapped bool     // wrapper has been looked for
@@ -122,7 +126,11 @@ var SampleBytes = sizes.Vary("formats.SampleBytes", 1<<20, 4<<10)
 
 // Open looks at an input.
 func Open(in *Input, o Options) (*File, error) {
-	o.backslashes, o.charset = &backslashes{}, &charset{}
+	o.backslashes = &backslashes{}
+	if o.Rejects != nil {
+		o.Format, o.Encoding, o.Charset, o.Sheet = o.Rejects.Format, "", "", ""
+		o.HeaderLine, o.HeaderEnd, o.LastLine = 0, 0, min(o.LastLine, 0)
+	}
 	return openFile(in, o, &reserved{})
 }
 
@@ -154,19 +162,22 @@ func (f *File) open() error {
 			return err
 		}
 	}
-	raw, rest, whole, err := sampleOf(f.input)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrInput, err)
-	}
-	if f.sample, f.rest, err = f.decode(raw, rest, whole); err != nil {
+	if err := f.openSample(); err != nil {
 		return err
 	}
-	f.whole = whole
+	if err := f.scanText(); err != nil {
+		return err
+	}
 	f.Format = f.o.Format
 	if f.input.book != nil {
 		f.Format = CSV
 	} else if f.Format == "" {
 		f.Format = formatOf(f.input.Name, f.sample)
+	}
+	if f.sheet == nil && f.o.Rejects == nil && (f.o.Format == "" || f.Format == NDJSON) {
+		if err := checkBeforeJSON(f.sample); err != nil {
+			return err
+		}
 	}
 	switch f.Format {
 	case CSV, TSV:
@@ -240,6 +251,9 @@ func (f *File) reopenWith(o Options) (again *File, done func(), err error) {
 	return again, in.Close, nil
 }
 
+// isSheet reports whether the text is what sheetReader makes of a workbook.
+func (f *File) isSheet() bool { return f.sheet != nil || f.o.Rejects != nil && f.o.Rejects.Sheet }
+
 // Whole says whether the sample has every row.
 func (f *File) Whole() bool { return f.whole }
 
@@ -265,7 +279,11 @@ type Choice struct {
 func (d *Doubt) Error() string {
 	texts := make([]string, len(d.Choices))
 	for i, c := range d.Choices {
-		texts[i] = fmt.Sprintf("--%s %s if %s", c.Option, c.Value, c.Meaning)
+		value := c.Value
+		if len(value) == 1 && !isPlain(value) { // The shell requires quotes around a sign.
+			value = strconv.Quote(value)
+		}
+		texts[i] = fmt.Sprintf("--%s %s if %s", c.Option, value, c.Meaning)
 	}
 	return fmt.Sprintf("%v: %s: pass %s", ErrDoubt, d.Question, strings.Join(texts, ", or "))
 }

@@ -47,15 +47,36 @@ func (f *File) findHeader() error {
 	}
 	f.joinHeader(top, at)
 	f.addRowNames(top, at)
-	f.width = len(f.Names)
-	for f.unnamed < f.width-1 && strings.TrimSpace(f.Names[f.width-1-f.unnamed]) == "" {
-		f.unnamed++
+	f.countNames()
+	rows := slices.DeleteFunc(slices.Clone(top), func(row *shape) bool { return row.Line <= f.skip })
+	if len(rows) > 1 && f.o.HeaderLine == 0 && !f.unloaded && hasUnits(rows[0], rows[1]) {
+		f.unitsLine = rows[0].Line
 	}
+	f.quotesTexts = f.sheet == nil && !slices.Contains(header.Quoted, false) && quotesTexts(rows)
 	if err := f.findEnd(header); err != nil {
 		return err
 	}
 	f.allowShortRows()
 	return nil
+}
+
+// countNames counts the fields of the header, and those at its end that have no name.
+func (f *File) countNames() {
+	f.width = len(f.Names)
+	for f.unnamed < f.width-1 && strings.TrimSpace(f.Names[f.width-1-f.unnamed]) == "" {
+		f.unnamed++
+	}
+}
+
+// quotesTexts reports whether some fields are in quotes, and no word is without them.
+func quotesTexts(rows []*shape) (quoted bool) {
+	for _, row := range rows {
+		if row.count(func(i int) bool { return row.kinds[i] == kindWord && !row.Quoted[i] }) > 0 {
+			return false
+		}
+		quoted = quoted || slices.Contains(row.Quoted, true)
+	}
+	return quoted
 }
 
 // hasRowNames recognizes R's write.table: every row has one field more than the header, and begins with a name of its

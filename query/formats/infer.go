@@ -1,11 +1,10 @@
 package formats
 
 import (
-	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,16 +16,18 @@ import (
 type Guess struct {
 	Name   string
 	Unique bool // no two rows have the same value, and none is null
+	// Fraction is the most digits after the seconds that a timestamp has, without trailing zeros.
+	Fraction int
 
 	values, nulls int
 	might         form // what the values so far can all be
 	numbers       numberGuess
-	truths        [2]string      // the column's words for false and true, in lower case
-	nonFinite     bool           // a value of JSON is NaN or infinite, which only a double holds
-	timed         bool           // a date has a time of day
-	shortYear     bool           // a date has a year of two digits
-	dates         *orderEvidence // for the order of day, month and year; nil if no date needs one
-	elements      *Guess         // of JSON's arrays
+	truths        [2]string // the column's words for false and true, in lower case
+	nonFinite     bool      // a value of JSON is NaN or infinite, which only a double holds
+	timed         bool      // a date has a time of day
+	shortYear     bool      // a date has a year of two digits
+	dates         Spelling  // what the user has said about them
+	elements      *Guess    // of JSON's arrays
 	seen          hashes
 	given         Given
 
@@ -99,7 +100,7 @@ func (g *Guess) once(text string) {
 	}
 }
 
-// isNull reports whether a Reading of any type but text takes a field for null.
+// isNull reports whether a field is null if the column is not text. Signs such as - and ? may mean something else.
 func (g *Guess) isNull(text string, quoted bool) bool {
 	if strings.TrimSpace(text) == "" {
 		return true
@@ -107,13 +108,12 @@ func (g *Guess) isNull(text string, quoted bool) bool {
 	if g.given.Null != nil {
 		return !quoted && text == *g.given.Null
 	}
-	return !quoted && nullWords[text]
+	return !quoted && nullWords[text] && (textNulls[strings.ToUpper(text)] || strings.EqualFold(text, "n/a"))
 }
 
-// truthPairs are the words for false and true that belong together.
-var truthPairs = [][2]string{{"false", "true"}, {"f", "t"}, {"no", "yes"}, {"n", "y"}, {"off", "on"}, {"falsch", "wahr"},
-	{"nein", "ja"}, {"faux", "vrai"}, {"non", "oui"}, {"falso", "verdadero"}, {"no", "sí"}, {"no", "si"}, {"falso", "vero"},
-	{"não", "sim"}, {"falso", "verdadeiro"}, {"onwaar", "waar"}, {"nee", "ja"}}
+// truthPairs are the words for false and true that belong together. Others, such as N and Y or NO and SI, may be codes.
+var truthPairs = [][2]string{{"false", "true"}, {"no", "yes"}, {"falsch", "wahr"}, {"nein", "ja"}, {"faux", "vrai"}, {"non", "oui"},
+	{"falso", "verdadero"}, {"falso", "vero"}, {"não", "sim"}, {"falso", "verdadeiro"}, {"onwaar", "waar"}, {"nee", "ja"}}
 
 // isBoolean accepts one word for false and one for true. A third word would become equal to one of them.
 func (g *Guess) isBoolean(text string) bool {
@@ -138,20 +138,11 @@ func (g *Guess) hasTruths() bool {
 	return slices.Contains(truthPairs, g.truths)
 }
 
-var (
-	slashedDate = regexp.MustCompile(`^\d\d?/\d\d?/\d\d$`)
-	paddedDate  = regexp.MustCompile(`^\d\d[.-]\d\d[.-]\d\d$`)
-)
-
-// isShortDate reports whether three small numbers are a date. Without slashes they may be a version or a code, unless
-// the user has given an order of dates.
-func (g *Guess) isShortDate(text string) bool {
-	ordered := func(column string) bool { return slices.Contains(orders, Order(g.given.Dates[column])) }
-	return slashedDate.MatchString(text) || g.Name != "" && ordered(g.Name) || ordered("") && paddedDate.MatchString(text)
-}
-
-// isDate requires a year of four digits, a month's name, a time, or isShortDate: 1.2.3 is a version.
+// isDate accepts what is a day of the calendar in some order. 1.2.10 is a version, unless the user names its column.
 func (g *Guess) isDate(text string) bool {
+	if len(text) > len(time.DateTime) {
+		g.Fraction = max(g.Fraction, len(fractionOf(text)))
+	}
 	if len(text) >= 10 && text[4] == '-' {
 		if _, err := types.ParseTimestamp(text); err == nil {
 			g.timed = g.timed || len(text) > 10
@@ -159,34 +150,17 @@ func (g *Guess) isDate(text string) bool {
 		}
 	}
 	m, ok := parseMoment(text)
-	switch {
-	case !ok, m.vague, m.short && m.order == "" && !m.timed && !g.isShortDate(text):
-		return false
-	case m.short && m.order == MDY && !strings.Contains(text, " "): // a code such as SET-10-22
-		return false
-	case !slices.ContainsFunc(orders, func(o Order) bool { _, ok := m.in(o); return ok }):
+	isVersion := m.short && m.order == "" && len(text) < len("01.02.03") && !strings.Contains(text, "/")
+	if !ok || isVersion && g.given.Dates[g.Name] == "" {
 		return false
 	}
-	if m.order == "" {
-		if g.dates == nil {
-			g.dates = &orderEvidence{}
-		}
-		g.dates.add(&m, Example{Text: text})
-		g.shortYear = g.shortYear || m.short
-	}
-	g.timed = g.timed || m.timed
-	return true
+	fits, _ := m.fits()
+	g.timed, g.shortYear = g.timed || m.timed, g.shortYear || m.short
+	return len(fits) > 0
 }
 
-// lacksOrder reports whether the column has values such as 1/3/24, and neither they nor the user tell their order.
-func (g *Guess) lacksOrder() bool {
-	given := Order(cmp.Or(g.given.Dates[g.Name], g.given.Dates[""]))
-	if g.might&aDate == 0 || !g.shortYear || slices.Contains(orders, given) {
-		return false
-	}
-	order, doubt := g.dates.decide()
-	return doubt != "" || order != "" && g.dates.against(order).n > 0
-}
+// lacksCentury reports whether the column has values such as 1/3/24, and the user has not said that they are dates.
+func (g *Guess) lacksCentury() bool { return g.shortYear && g.dates.Order == "" }
 
 // Type is the column's.
 func (g *Guess) Type(given byte) *types.Type {
@@ -196,7 +170,7 @@ func (g *Guess) Type(given byte) *types.Type {
 	switch {
 	case g.nonFinite && g.might&aNumber != 0:
 		return types.DoubleType
-	case g.values == 0, g.lacksOrder():
+	case g.values == 0, g.might&aDate != 0 && g.lacksCentury():
 		return types.VarcharType
 	case g.might&anArray != 0:
 		return types.NewList(g.elements.Type(given), false)
@@ -291,9 +265,11 @@ func (h *hashes) free() {
 // guesses begins for the columns of a file, whose names are kept. A column without a name gets one, and so does the second one of a name.
 func guesses(names []string, room *int, given Given) []*Guess {
 	all := make([]*Guess, len(names))
-	for i, name := range DistinctNames(names) {
+	names = DistinctNames(names)
+	dates, _ := given.datesFor(names)
+	for i, name := range names {
 		all[i] = NewGuess(name)
-		all[i].seen.room, all[i].given = room, given
+		all[i].seen.room, all[i].given, all[i].dates = room, given, dates[i]
 	}
 	return all
 }

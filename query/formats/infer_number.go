@@ -1,18 +1,17 @@
 package formats
 
 import (
+	"math"
+	"regexp"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 const (
 	doubleDigits   = 15  // that a double keeps
 	doubleExponent = 290 // up to which it keeps them, wherever the point is
-	currencySigns  = "$€£¥₹₽₩₺"
 )
 
 // numberGuess finds the type of a column whose values look like numbers. Its pairs are for the reading with a decimal
@@ -20,13 +19,15 @@ const (
 type numberGuess struct {
 	numberEvidence
 	fraction  [2]bool
-	digits    [2]int // of the longest number
-	exact     bool   // a double would change a number: it has cents that end in a zero, or a huge exponent
-	nonFinite bool   // a value is NaN or infinite
-	currency  string // the sign beside the numbers
-	amounts   bool   // a number has a fraction, thousands or a currency
-	codes     bool   // a value is a number only among amounts: (1), 5-, 1E-5
-	commaFile bool   // the file's other columns, or else its delimiter, suggest a decimal comma
+	digits    [2]int    // of the longest number
+	exact     bool      // a double would change a number: it has cents that end in a zero, or a huge exponent
+	nonFinite bool      // a value is NaN or infinite
+	amounts   bool      // a number has a fraction, thousands or a currency
+	codes     bool      // a value is a number only among amounts: (1), 5-, 1E-5
+	largest   [2]uint64 // of the integers; a negative one counts as its complement
+	listless  bool      // a number with a decimal comma cannot be a list of integers
+	file      marks     // what the file's numbers prove, if they are no lists
+	delimiter byte
 }
 
 // nonFinites are the ways in which programs write what is not a finite number.
@@ -39,8 +40,8 @@ func (n *numberGuess) add(text string) bool {
 		n.nonFinite = true
 		return true
 	}
-	bare, ok := n.cutCurrency(text)
-	if !ok || bare == "" || bare[0] == '+' || strings.Contains(text, " ") {
+	bare, _ := cutCurrency(text)
+	if bare == "" || bare[0] == '+' || strings.Contains(bare, " ") {
 		return false
 	}
 	unsigned, negative := sign(bare)
@@ -55,29 +56,24 @@ func (n *numberGuess) add(text string) bool {
 	if mantissa != unsigned && !n.addExponent(exponent, separated) {
 		return false
 	}
-	if !n.numberEvidence.add(types.DecimalType, Example{Text: text}) {
+	commas := n.commas.n
+	if !n.numberEvidence.add(Example{Text: text}) || n.currencies {
 		return false
 	}
+	n.listless = n.listless || n.commas.n > commas && !integerPair.MatchString(text)
 	n.amounts = n.amounts || separated || bare != text
 	n.codes = n.codes || negative && (bare[0] == '(' || strings.HasSuffix(bare, "-"))
-	n.measure(mantissa)
+	n.measure(mantissa, negative)
 	return true
 }
 
-// cutCurrency takes a currency sign off a number. Any other unit may be part of a code, and a second currency would
-// make the amounts incomparable.
-func (n *numberGuess) cutCurrency(text string) (bare string, ok bool) {
-	if isPlain(text) && fault.PlainNumbers.Take() {
-		return text, true
-	}
-	bare, unit := cutUnit(text)
-	if unit == "" {
-		return text, true
-	}
-	if n.currency == "" {
-		n.currency = unit
-	}
-	return bare, unit == n.currency && utf8.RuneCountInString(unit) == 1 && strings.Contains(currencySigns, unit)
+// integerPair matches what may be a number with a decimal comma, or two integers.
+var integerPair = regexp.MustCompile(`^\d+,(0|[1-9]\d*)$`)
+
+// mayBeLists reports whether nothing shows that the column's commas are decimal separators: neither one of its values,
+// nor the file's delimiter or other columns.
+func (n *numberGuess) mayBeLists(given byte) bool {
+	return given == 0 && n.commas.n > 0 && !n.listless && (n.file.point || !n.file.comma && n.delimiter != ';')
 }
 
 // addExponent accepts 1.5E3 and 1e-05, but not the code 12E4.
@@ -93,13 +89,20 @@ func (n *numberGuess) addExponent(text string, separated bool) bool {
 	return true
 }
 
-func (n *numberGuess) measure(mantissa string) {
+func (n *numberGuess) measure(mantissa string, negative bool) {
 	for i, decimal := range []byte{'.', ','} {
 		plain, ok := number(mantissa, decimal)
 		if !ok {
 			continue
 		}
 		digits, fraction, point := strings.Cut(plain, ".")
+		if len(digits) > 9 { // Shorter ones fit an int.
+			size, _ := strconv.ParseUint(digits, 10, 64) // the largest uint64 if it is out of range
+			if negative && size > 0 {
+				size--
+			}
+			n.largest[i] = max(n.largest[i], size)
+		}
 		n.fraction[i] = n.fraction[i] || point
 		n.digits[i] = max(n.digits[i], len(digits)+len(fraction))
 		n.exact = n.exact || len(fraction) > 1 && fraction[len(fraction)-1] == '0'
@@ -110,19 +113,23 @@ func (n *numberGuess) hasFractions() bool { return n.fraction != [2]bool{} }
 
 // columnType gives money and long numbers a decimal, since a double rounds.
 func (n *numberGuess) columnType(given byte) *types.Type {
-	style := 0
-	if given == ',' || given == 0 && (n.commas.n > n.points.n || n.points.n == 0 && n.commaFile && n.fraction[1]) {
+	decimal, _, doubt := n.decide(n.file, n.delimiter, false)
+	style, conflict := 0, (n.points.n > 0 || given == '.') && (n.commas.n > 0 || given == ',')
+	if given == ',' || given == 0 && decimal == ',' {
 		style = 1
 	}
 	fraction, digits := n.fraction[style], n.digits[style]
 	switch {
-	case n.codes && !n.amounts, n.nonFinite && (digits == 0 || digits > doubleDigits):
+	case conflict, n.mayBeLists(given), n.codes && !n.amounts,
+		n.nonFinite && (digits == 0 || digits > doubleDigits):
 		return types.VarcharType
 	case n.nonFinite:
 		return types.DoubleType
-	case !fraction && digits < 10:
+	case given == 0 && doubt != "": // Study.Decide asks, which it might not for an integer.
+		return types.DecimalType
+	case !fraction && n.largest[style] <= math.MaxInt32:
 		return types.IntType
-	case !fraction && digits < 19:
+	case !fraction && n.largest[style] <= math.MaxInt64:
 		return types.BigintType
 	case !fraction:
 		return types.VarintType
@@ -132,22 +139,17 @@ func (n *numberGuess) columnType(given byte) *types.Type {
 	return types.DoubleType
 }
 
-// shareDecimal tells each column whether the file may have decimal commas. There, 1,250 must not make an integer
-// column, which would read it as 1250 without a question. Elsewhere, a rare 1,2 among integers may be a list.
-func shareDecimal(columns []*Guess, rows int, delimiter byte) {
-	var all support
+// shareDecimal tells each column which decimal separators the file has. A pair such as 2,4 counts only between
+// semicolons, which programs choose where the comma is the decimal separator.
+func shareDecimal(columns []*Guess, delimiter byte) {
+	var file marks
 	for _, g := range columns {
-		if g.might&aNumber != 0 {
-			all.add(&g.numbers.numberEvidence, g.values, rows)
+		if n := &g.numbers; g.might&aNumber != 0 && g.might&anAddress == 0 && (n.points.n == 0 || n.commas.n == 0) {
+			file.point = file.point || n.points.n > 0
+			file.comma = file.comma || n.commas.n > 0 && (n.listless || delimiter == ';')
 		}
 	}
-	commaFile := all.point < strong && (all.comma > negligible || delimiter == ';')
 	for _, g := range columns {
-		n := &g.numbers
-		n.commaFile = commaFile
-		rare := n.commas.n > 0 && n.commas.n == n.separated() && n.commas.among(g.values) == negligible
-		if rare && !commaFile && g.given.Decimal == 0 {
-			g.might &^= aNumber
-		}
+		g.numbers.file, g.numbers.delimiter = file, delimiter
 	}
 }

@@ -149,7 +149,7 @@ func (in *Input) unzip(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(z.File, func(m *zip.File) bool { return m.Name == xlsx.MainPart }) {
+	if slices.ContainsFunc(z.File, func(m *zip.File) bool { return m.Name == xlsx.MainPart || m.Name == xlsx.RootPart }) {
 		in.book, in.bookSize = z, size
 		return nil
 	}
@@ -236,7 +236,7 @@ func sampleOf(in *Input) (sample []byte, rest io.Reader, whole bool, err error) 
 			switch {
 			case c.err == io.EOF:
 				return sample, a, true, nil
-			case c.err != nil && len(sample) == 0:
+			case c.err != nil && len(sample) == 0, errors.Is(c.err, errEncoding):
 				return nil, nil, false, c.err
 			case c.err != nil:
 				a.err = c.err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -35,6 +36,23 @@ func looksJSON(text []byte) bool {
 	return len(text) > 0 && (text[0] == '"' || text[0] == '}')
 }
 
+// beforeJSON matches comments, or the text up to the fence of a Markdown code block.
+var beforeJSON = regexp.MustCompile(`\A(?:[^"]*?(` + "```|~~~" + `).*\n|(?:\s*(?://.*|#.*|/\*(?s:.*?)\*/))+)`)
+
+// checkBeforeJSON refuses a text that would be JSON without its first lines.
+func checkBeforeJSON(text []byte) error {
+	const searched = 8 << 10
+	at := beforeJSON.FindSubmatchIndex(text[:min(len(text), searched)])
+	if at == nil || !looksJSON(text[at[1]:]) {
+		return nil
+	}
+	cause := "a comment, which JSON does not allow: remove the comments"
+	if at[2] >= 0 {
+		cause = "the fence of a Markdown code block: remove both fences and the text around them"
+	}
+	return fmt.Errorf("%w: in line 1, the file does not begin with its JSON, which follows %s", ErrInput, cause)
+}
+
 // Objects reads everything, once.
 func (f *File) Objects() (*Objects, error) {
 	o, err := f.SampleObjects()
@@ -53,7 +71,7 @@ func (f *File) SampleObjects() (*Objects, error) {
 	o := &Objects{end: endOfLine}
 	trimmed := bytes.TrimLeft(maskNonFinite(f.sample), " \t\r\n")
 	nested, at := true, len(f.sample)-len(trimmed)
-	if !f.unwrapped && bytes.HasPrefix(trimmed, []byte{'{'}) && !f.hasLines(trimmed) {
+	if !f.unwrapped && f.o.Rejects == nil && bytes.HasPrefix(trimmed, []byte{'{'}) && !f.hasLines(trimmed) {
 		if err := f.unwrap(); err != nil {
 			return nil, err
 		}

@@ -2,7 +2,6 @@ package formats
 
 import (
 	"math/big"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -64,20 +63,18 @@ func sign(s string) (rest string, negative bool) {
 	return s, false
 }
 
-// units may stand beside numbers, all of a column having the same. None of them changes the number, as %, k and M do.
-var units = regexp.MustCompile(`^(?:([$€£¥₹₽₩₺]|[A-Z]{3}|US\$|Fr\.|kr\.?|zł)\s*)?(-?[(]?\d.*?)(?:\s*([$€£¥₹₽₩₺]|USD|EUR|GBP|CHF|JPY|CNY|INR|SEK|NOK|DKK|PLN|CZK|CAD|AUD|BRL|` +
-	`kr\.?|zł|Kč|Ft|[kmµc]?g|lbs?|oz|[kcm]m|°[CF]?|[km]?[VWA]|kWh|[kMG]?Hz|[mµ]s|sec|min|ml|hPa|bar|ppm|km/h|mph|pcs?\.?))?$`)
+// currencySigns may stand beside numbers. Any other unit may be part of a code, or differ from the column's unit.
+const currencySigns = "$€£¥₹₽₩₺"
 
-// cutUnit takes the unit off a number.
-func cutUnit(s string) (number, unit string) {
-	m := units.FindStringSubmatch(s)
-	if m == nil {
-		return s, ""
+// cutCurrency takes a currency sign off either end of a number.
+func cutCurrency(s string) (number, currency string) {
+	if r, n := utf8.DecodeRuneInString(s); strings.ContainsRune(currencySigns, r) {
+		return strings.TrimSpace(s[n:]), s[:n]
 	}
-	if m[1] != "" && m[3] != "" {
-		return s, ""
+	if r, n := utf8.DecodeLastRuneInString(s); strings.ContainsRune(currencySigns, r) {
+		return strings.TrimSpace(s[:len(s)-n]), s[len(s)-n:]
 	}
-	return m[2], m[1] + m[3]
+	return s, ""
 }
 
 // isPlain says whether a text has digits, and besides them at most a sign and one point: what needs no second look.

@@ -53,57 +53,44 @@ func TestRowsInAMemberAtAnySize(t *testing.T) {
 	}
 }
 
-func TestFootnotes(t *testing.T) {
-	const (
-		byName, byNumber = "k,a,b\nOslo,1,2\nRome,3,4\n", "k,a,b\n1,x,2\n2,y,4\n"
-		skipped, read    = "", "may be a footnote"
-	)
-	existing := Options{Known: NewNames([]string{"k", "a", "b"}).Find}
-	for _, c := range []struct {
-		text string
-		o    Options
-		rows int
-		note string
-	}{
-		{byName + ",,\nSource: census,,\nProvisional,,\n", existing, 2, skipped},
-		{byName + "\nRio de Janeiro,,\n", existing, 3, read},
-		{"k,a,b\n1984,1,2\nDune,3,4\nThe Name of the Rose,,\n", Options{}, 3, read},
-		{byNumber + "\nFigures are rounded, and may change,\n", existing, 2, skipped},
-		{byName + "Total,4,\nSource: census,,\n", Options{}, 2, skipped},
-		{byName + "\nSource:,census,\n", Options{}, 2, skipped},
-		{byNumber + "* estimated,,\n", Options{}, 2, skipped},
-		{byNumber + "(2 rows)\n", Options{}, 2, skipped},
-		{byName + "Source: census,,\n", existing, 3, read},
-		{byName + "Rio de Janeiro,,\n", Options{}, 3, read},
-		{byName + "\n" + strings.Repeat("* a note,,\n", maxFootnotes+1), Options{}, maxFootnotes + 3, read},
-		{byName + "\n*NSYNC,,\n", existing, 3, read},
-		{byName + "Note: call Bo,,\n", Options{}, 3, read},
-		{byNumber + "The Name of the Rose,,\n", Options{}, 3, read},
-		{byName + "New York,,\n", Options{}, 3, ""},
-		{byName + "\nRio de Janeiro,,\nBern,5,6\n", Options{}, 4, ""},
-		{byName + "\nSource: census,,\n", Options{LastLine: ToTheEnd}, 3, ""},
+func TestAsides(t *testing.T) {
+	const byName, byNumber = "k,a,b\nOslo,1,2\nRome,3,4\n", "k,a,b\n1,x,2\n2,y,4\n"
+	for text, want := range map[string]string{
+		byName + ",,\nSource: census,,\nProvisional,,\n":      "..ff",
+		byName + "\nRio de Janeiro,,\n":                       "..f",
+		byNumber + "\nFigures are rounded, and may change,\n": "..f",
+		byName + "Total,4,\nSource: census,,\n":               "..rf",
+		byName + "Total,4,6\n":                                "..r",
+		byName + "Total,France,oil\n":                         "...",
+		byName + "Total,4,6\nBern,1,1\nTotal,1,1\n":           ".....",
+		byName + "\nSource:,census,\n":                        "..f",
+		byNumber + "* estimated,,\n":                          "..f",
+		byNumber + "(2 rows)\n":                               "..f",
+		byName + "Rio de Janeiro,,\n":                         "...",
+		byName + "\n*NSYNC,,\n":                               "...",
+		byName + "\nRio de Janeiro,,\nBern,5,6\n":             "....",
+		"k,a,b\n,kg,m/s\nOslo,1,2\n":                          "u.",
+		"k,a,b\nRome,kg,m/s\nOslo,1,2\n":                      "..",
+		byName + strings.Repeat("* a note,,\n", maxHeld+1):    strings.Repeat(".", maxHeld+3),
 	} {
-		rows, count := openWith(t, OpenReader, c.text, c.o).Rows(), 0
+		rows, got := openWith(t, OpenReader, text, Options{}).Rows(), ""
 		for rec, err := rows.Read(); err == nil; rec, err = rows.Read() {
-			if !rec.Total && !rec.Footnote {
-				count++
-			}
+			got += (rec.Aside.Kind + ".")[:1]
 		}
-		if note := rows.Note(); count != c.rows || !strings.Contains(note, c.note) || c.note == "" && note != "" {
-			t.Errorf("%.80q: %d rows and %q, want %d and %q", c.text, count, note, c.rows, c.note)
+		if got != want {
+			t.Errorf("%.80q: got %s, want %s", text, got, want)
 		}
 	}
 }
 
 func TestTwoDigitYears(t *testing.T) {
-	all, named := map[string]string{"": "dmy"}, map[string]string{"day": "dmy"}
+	all, named := map[string]string{"": "mdy"}, map[string]string{"day": "dmy-1950"}
 	for _, c := range []struct {
 		text  string
 		dates map[string]string
 		want  string
 	}{
-		{"1/31/24", nil, "date"}, {"1/31/24 9:30 PM", nil, "timestamp"}, {"1/2/3", all, "text"},
-		{"1/3/24", nil, "text"}, {"1/3/24", all, "date"},
+		{"1/31/24", nil, "text"}, {"20-JAN-75", nil, "text"}, {"1/31/24 9:30 PM", all, "timestamp"}, {"1/3/24", all, "date"},
 		{"10.11.12", nil, "text"}, {"10.11.12", all, "date"}, {"1.2.10", all, "text"}, {"1.2.10", named, "date"},
 	} {
 		g := guesses([]string{"day"}, nil, Given{Dates: c.dates})[0]

@@ -12,10 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/iotest"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"pgregory.net/rapid"
 
@@ -73,7 +71,7 @@ func load(in *Input, columns []Column, o Options, given Given) (rows []string, f
 		} else if err != nil {
 			return nil, f, err
 		}
-		if rec.Total {
+		if rec.Aside.Kind != "" {
 			continue
 		}
 		values := make([]string, len(columns))
@@ -147,13 +145,11 @@ func TestPeople(t *testing.T) {
 		"old Mac":              replaced(t, clean, "\n", "\r", "two\r", "two\n"),
 		"no end of the line":   strings.TrimSuffix(clean, "\n"),
 		"UTF-16":               encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), tabs),
-		"UTF-16 without mark":  encoded(t, unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), clean),
-		"Windows-1252":         encoded(t, charmap.Windows1252, clean),
 		"tabs":                 tabs,
 		"semicolons":           semicolons,
 		"pipes":                replaced(t, clean, ",", "|", "tea\"\"|", "tea\"\","),
 		"sep=":                 "sep=;\n" + semicolons,
-		"German":               encoded(t, charmap.Windows1252, german),
+		"German":               german,
 		"trailing delimiters":  replaced(t, clean, ",notes\n", ",notes,\n", "customer\n", "customer,\n", "coffee\"\n", "coffee\",\n", "true,\n", "true,,\n", "lines\"\n", "lines\",\n"),
 		"spaces after commas":  replaced(t, clean, ",", ", ", "tea\"\", ", "tea\"\","),
 		"backslashes":          replaced(t, clean, `""tea""`, `\"tea\"`),
@@ -164,7 +160,8 @@ func TestPeople(t *testing.T) {
 		"dashes":               replaced(t, clean, "notes\n", "notes\n--,--,--,--,--,--,--\n"),
 		"blank rows and total": replaced(t, clean, "4,O", "\n,,,,,,\n4,O") + ",,,,,,\nTotal,,101263.34,,,,\n",
 		"header as typed":      replaced(t, clean, "id,name,price,born", "ID, Námé,Price (EUR),BORN "),
-		"NA":                   replaced(t, clean, "true,\n", "true,NA\n"),
+		"null of databases":    replaced(t, clean, "true,\n", "true,\\N\n"),
+		"old Mac, last LF":     strings.TrimSuffix(replaced(t, clean, "\n", "\r", "two\r", "two\n"), "\r") + "\n",
 		"yes and no":           replaced(t, clean, "true", "Yes", "false", "No"),
 		"currency":             replaced(t, clean, "12.50", "$12.50", "1250.75", "\"$1,250.75\""),
 		"12.0 for 12":          replaced(t, clean, "\n1,", "\n1.0,", "\n2,", "\n2e0,"),
@@ -214,8 +211,12 @@ func TestDoubts(t *testing.T) {
 		{"numbers of no date", "k,v\n1,5\n2,77\n", types.TimestampType, []string{"5 (line 2)", "--dates", "seconds"}, Given{Dates: map[string]string{"v": "seconds"}},
 			"1|1970-01-01 00:00:05.000000+0000"},
 		{"years", "k,v\n1,2013\n2,2014\n", types.DateType, []string{"2013 (line 2)", "--dates"}, Given{Dates: map[string]string{"": "serial"}}, "1|1905-07-05"},
-		{"a backslash between tabs", "k\tv\n1\tC:\\new\\table\n2\t\\N\n", types.VarcharType, []string{"--escape backslash"}, Given{}, ""},
-		{"Namibia", "k,v\n1,DE\n2,NA\n", types.VarcharType, []string{"NA (line 3)", "--null NA"}, Given{Null: new(string)}, "1|DE"},
+		{"a backslash between tabs", "k\tv\n1\ta\\new\\table\n2\t\\N\n", types.VarcharType, []string{"--escape backslash"}, Given{}, ""},
+		{"both separators", "k;v\n1;0,5\n2;2.5\n", types.DoubleType, []string{"line 2", "line 3", "--decimal"}, comma, "1|0.5"},
+		{"either century", "k,v\n1,14/02/31\n2,31/01/28\n3,13/05/32\n", types.DateType, []string{"14/02/31 (line 2)", "--dates dmy-2000"},
+			Given{Dates: map[string]string{"": "dmy-2000"}}, "1|2031-02-14"},
+		{"single quotes", "k,v\n1,'a'\n2,'b'\n", types.VarcharType, []string{`--quote "'"`}, Given{}, ""},
+		{"spaces between fields", "k v\n1 a\n2 b\n", types.VarcharType, []string{`--delimiter " "`}, Given{}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			rows, _, err := loadText(t, c.text, one(c.kind), Options{}, Given{})
@@ -248,60 +249,6 @@ func TestTabs(t *testing.T) {
 	rows, _, err = loadText(t, text+"3\tC:\\Users\tx\n", people, Options{}, Given{})
 	if want := `3|C:\Users|||||x`; err != nil || rows[2] != want {
 		t.Errorf("%q, %v; want %q", rows, err, want)
-	}
-}
-
-func TestUnknownEncodingHasAdvice(t *testing.T) {
-	_, _, err := loadText(t, "id,name\n1,\x98\xff\xa4\xff\xa7\xff\xb1\xff\n", people, Options{}, Given{})
-	if !errors.Is(err, ErrDoubt) || !strings.Contains(err.Error(), "No common encoding fits") {
-		t.Errorf("got %v", err)
-	}
-}
-
-// A text in a code page that isn't Western European is never read as one.
-func TestCodePages(t *testing.T) {
-	for _, c := range []struct {
-		name, says string
-		enc        encoding.Encoding
-		text       string
-	}{
-		{"windows-1251", "Привет", charmap.Windows1251, "Привет, мир"},
-		{"macintosh", "Café", charmap.Macintosh, "Café Müller"},
-		{"windows-1250", "Łódź", charmap.Windows1250, "Łódź"},
-	} {
-		text := encoded(t, c.enc, "id,name\n1,\""+c.text+"\"\n")
-		if _, _, err := loadText(t, text, people, Options{}, Given{}); !errors.Is(err, ErrDoubt) || !strings.Contains(err.Error(), "--encoding "+c.name) || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", c.name, err)
-		}
-		rows, _, err := loadText(t, text, people, Options{Encoding: c.name}, Given{})
-		if err != nil || !strings.HasPrefix(rows[0], "1|"+c.text+"|") {
-			t.Errorf("%s: %q, %v", c.name, rows, err)
-		}
-	}
-}
-
-// The first letter beyond ASCII may come long after the sample, and decides then.
-func TestLateEncoding(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	var b strings.Builder
-	b.WriteString("id,name\n")
-	n := 0
-	for b.Len() < 2*SampleBytes {
-		n++
-		fmt.Fprintf(&b, "%d,name\n", n)
-	}
-	for _, e := range []encoding.Encoding{encoding.Nop, charmap.Windows1252} {
-		text := b.String() + encoded(t, e, "0,Zoë Müller\n")
-		for _, r := range []io.Reader{strings.NewReader(text), iotest.HalfReader(strings.NewReader(text))} {
-			in, err := OpenReader("x.csv", r)
-			if err != nil {
-				t.Fatal(err)
-			}
-			rows, _, err := load(in, people[:2], Options{}, Given{})
-			if err != nil || len(rows) != n+1 || rows[n] != "0|Zoë Müller" {
-				t.Errorf("%v: %d rows, the last is %q", err, len(rows), rows[len(rows)-1])
-			}
-		}
 	}
 }
 

@@ -87,7 +87,7 @@ func parseElements(t *types.Type, each func(visit func(text string, null bool) e
 
 // roundedInArray is Reading.Rounded for the text of an array that parsePrinted has accepted.
 func roundedInArray(t *types.Type, text string) (rounded bool) {
-	element := Reading{Type: t.Elems[0], Decimal: '.'}
+	element := Reading{Type: t.Elems[0], Spelling: Spelling{Decimal: '.'}}
 	err := arraytext.Split(text, func(text string, _ bool) error {
 		v, err := element.Parse(text, true)
 		rounded = rounded || element.Rounded(text, v)

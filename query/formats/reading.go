@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -12,14 +13,11 @@ import (
 
 // Reading is how the values of one column are read: by its type, and by what was found out about the whole column.
 type Reading struct {
-	Type    *types.Type
-	Decimal byte   // the decimal point: '.' or ','; 0 where nothing tells
-	Order   Order  // of day, month and year; "" where nothing tells
-	Count   Count  // what dates are that are one number; "" where nothing tells
-	Unit    string // that may stand beside each number
+	Type *types.Type
+	Spelling
 
 	null   *string // the only text that means null, as well as nothing for what is not text
-	words  bool    // NA and the like mean null in a text
+	words  bool    // NA and the like mean null in a text: the file has its texts in quotes
 	strict bool    // "" is nothing, too: the file has every field in quotes
 
 	exact *types.Type // exactType(Type), once Rounded has needed it
@@ -97,18 +95,18 @@ func (r *Reading) nullText(text string, quoted bool) bool {
 		return !quoted && text == *r.null
 	case text == "":
 		return !quoted || r.strict
-	case len(text) > 4 || quoted || !r.words:
+	case len(text) > 4 || quoted:
 		return false
 	}
-	return textNulls[text]
+	return text == `\N` || r.words && textNulls[text]
 }
 
-// textNulls mean null in a text too, outside quotes.
+// textNulls are what programs write for null.
 var textNulls = map[string]bool{"NA": true, "#N/A": true, "NULL": true, `\N`: true}
 
 // nullWords mean null where the type isn't text.
-var nullWords = map[string]bool{"NA": true, "#N/A": true, "NULL": true, `\N`: true, "N/A": true, "n/a": true, "na": true, "null": true, "Null": true, "None": true,
-	"none": true, "nil": true, "-": true, "--": true, "–": true, "—": true, "?": true, ".": true}
+var nullWords = map[string]bool{"NA": true, "#N/A": true, "NULL": true, `\N`: true, "N/A": true, "n/a": true, "na": true,
+	"null": true, "Null": true, "None": true, "-": true, "--": true, "–": true, "—": true, "?": true, ".": true}
 
 // plain says whether the type's own reading of a text can be trusted.
 func (r *Reading) plain(text string) bool {
@@ -149,17 +147,15 @@ func (r *Reading) typed(text string) ([]byte, error) {
 }
 
 func (r *Reading) number(text string) ([]byte, error) {
-	if r.Unit != "" {
-		if n, unit := cutUnit(text); unit == r.Unit {
-			text = n
-		}
+	if n, currency := cutCurrency(text); currency == r.Currency {
+		text = n
 	}
 	decimal := r.Decimal
 	if decimal == 0 {
-		point, okPoint := numberAs(r.Type, text, '.')
-		comma, okComma := numberAs(r.Type, text, ',')
+		point, okPoint := number(text, '.')
+		comma, okComma := number(text, ',')
 		if okPoint && okComma && point != comma {
-			return nil, fmt.Errorf("%q can be %s or %s: pass --decimal . or --decimal , to choose", text, point, comma)
+			return nil, fmt.Errorf("%q can be %s or %s: %s", text, point, comma, decimalAdvice)
 		}
 		if decimal = '.'; !okPoint {
 			decimal = ','
@@ -200,9 +196,14 @@ func (r *Reading) date(text string) ([]byte, error) {
 		}
 		order = fits[0]
 	}
-	day, ok := m.in(order)
-	if !ok {
+	day, ok := m.in(order, r.FromYear)
+	switch {
+	case !ok:
 		return nil, fmt.Errorf("%q is not a date%s: there is no such day", text, inOrder(order, m.order))
+	case m.short && r.FromYear == 0 && isDisputed(day):
+		return nil, fmt.Errorf("%q may be in either century: %s", text, centuryAdvice(cmp.Or(m.order, order)))
+	case r.Type.Kind == types.Date: // The day is the same in its own zone.
+		m.zone = 0
 	}
 	return r.moment(day.Add(m.clock-m.zone), m.clock != 0)
 }

@@ -3,13 +3,11 @@ package formats
 import (
 	"bytes"
 	"io"
-	"slices"
 	"strings"
-	"unicode/utf8"
 )
 
-// Rows gives the rows of data, and accounts for all other records but the header: see File.Skipped. Totals and
-// footnotes at the end are marked.
+// Rows gives the rows of data, and accounts for all other records but the header: see File.Skipped. Units, and
+// totals and footnotes at the end, are marked with an Aside.
 type Rows struct {
 	csv     *CSVReader
 	file    *File
@@ -20,19 +18,16 @@ type Rows struct {
 	ready   []*Record
 	ended   bool
 	sample  bool // only the sample is read, and nothing is reported
-	below   footnotes
+
+	rows     int64 // of data so far
+	spaced   bool  // blank lines separate the rows of data
+	category bool  // a row that looked like totals has turned out to be data
 
 	scan               *tableScan // nil if the table's end is known
 	undecided, decided []*Record  // rows that may begin a second table, and those that have waited with them
 	failed             error      // follows them
 	ahead              bool       // the rows are read before the load
 }
-
-// maxHeld bounds the rows that may be totals.
-const maxHeld = 16
-
-// maxTotalBytes bounds each of them.
-const maxTotalBytes = 64 << 10
 
 // Rows reads everything, once.
 func (f *File) Rows() *Rows {
@@ -65,7 +60,6 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 	if g == nil {
 		return nil, nil, err
 	}
-	g.skip = f.skip
 	rows = g.Rows()
 	rows.ahead = true
 	return rows, done, nil
@@ -73,7 +67,7 @@ func (f *File) Again() (rows *Rows, done func(), err error) {
 
 // Note returns what is to be said about the rows that were read, or "".
 func (r *Rows) Note() string {
-	notes := r.below.notes()
+	var notes []string
 	if r.padded > 0 {
 		notes = append(notes, Counted(r.padded, "row")+" had fewer fields than the header, and the missing ones are null; "+
 			"--short-rows reject rejects such rows")
@@ -150,7 +144,12 @@ func (r *Rows) Read() (*Record, error) {
 			r.Skip(rec, "repeated header")
 		default:
 			r.trim(rec)
-			if r.pad(rec); r.file.unloaded || !r.mayEnd(rec) {
+			r.pad(rec)
+			if rec.Line == r.file.unitsLine {
+				rec.Aside.Kind = "units"
+				return rec, nil
+			}
+			if rec.Aside = r.aside(rec); rec.Aside.Kind == "" || len(r.held) == maxHeld || len(r.held)*len(rec.Fields) > MaxFields {
 				return r.release(rec), nil
 			}
 			r.held = append(r.held, rec.clone())
@@ -158,52 +157,24 @@ func (r *Rows) Read() (*Record, error) {
 	}
 }
 
-// mayEnd reports whether a row has totals or a footnote, unless data follows.
-func (r *Rows) mayEnd(rec *Record) bool {
-	if r.file.o.LastLine != ToTheEnd && isTotal(rec) {
-		r.below.afterTotal = true
-		return len(r.held) < maxHeld
-	}
-	return r.below.add(r.file, rec) && len(r.held) < maxFootnotes && len(r.held)*len(rec.Fields) <= MaxFields
-}
-
-// end marks the totals and footnotes at the end of the table.
-func (r *Rows) end() {
-	for _, rec := range r.held {
-		rec.Total = isTotal(rec)
-		if rec.Footnote = !rec.Total; rec.Line == r.below.suspect.Line {
-			r.below.suspect = Example{}
-		}
-	}
-	r.ready, r.held = append(r.ready, r.held...), nil
-}
+// end passes on the totals and footnotes at the end of the table.
+func (r *Rows) end() { r.ready, r.held = append(r.ready, r.held...), nil }
 
 // release gives the rows that were held, if any, before one that follows.
 func (r *Rows) release(rec *Record) *Record {
+	r.rows++
+	r.spaced, rec.Aside = rec.AfterBlank && r.rows > 1, Aside{}
 	if len(r.held) == 0 {
 		return rec
+	}
+	for _, held := range r.held {
+		r.category = r.category || isTotalWord(held.Aside.Label)
+		held.Aside = Aside{}
 	}
 	r.ready = append(r.held[1:], rec.clone())
 	first := r.held[0]
 	r.held = nil
 	return first
-}
-
-// totals are the words that begin a row of totals.
-var totals = map[string]bool{"total": true, "totals": true, "grand total": true, "sum": true, "subtotal": true, "summe": true, "gesamt": true, "gesamtsumme": true,
-	"insgesamt": true, "totale": true, "totaal": true, "suma": true, "somme": true, "total général": true, "итого": true, "合计": true}
-
-// isTotal says whether a row looks like one of totals: its first text says so, and other fields have nothing.
-func isTotal(rec *Record) bool {
-	at := rec.firstFilled()
-	if at < 0 || len(rec.Raw) > maxTotalBytes {
-		return false
-	}
-	first := strings.Trim(rec.Fields[at], " :")
-	if len(first) > 24 || first == "" || first[0] < utf8.RuneSelf && strings.IndexByte("tsgiTSGI", first[0]) < 0 || !totals[strings.ToLower(first)] {
-		return false
-	}
-	return slices.ContainsFunc(rec.Fields, func(s string) bool { return strings.TrimSpace(s) == "" })
 }
 
 // clip keeps a text short enough for a message.

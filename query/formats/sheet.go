@@ -72,6 +72,8 @@ func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
 		}
 	}
 	switch {
+	case len(book.Sheets) == 0:
+		return none, fmt.Errorf("%w: the document has no worksheet: save the table as .xlsx or CSV", ErrInput)
 	case len(best) == 0:
 		return none, fmt.Errorf("%w: all sheets are empty", ErrInput)
 	case len(best) > 1:

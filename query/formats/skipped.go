@@ -57,8 +57,8 @@ func (r *Rows) outside(rec *Record) (bad string) {
 	case rec.Bad == "" && blank(rec):
 		r.skipBlank(rec)
 	case rec.Line > r.skip:
-		if len(rec.Fields) == f.width || f.short && isShort(rec, f.width) {
-			return fmt.Sprintf("the line seems to belong to a second table, but could be a row: "+
+		if rec.Line == f.nextHeader || len(rec.Fields) == f.width || f.short && isShort(rec, f.width) {
+			return fmt.Sprintf("the line seems to belong to a second table: "+
 				"--last-line %d leaves it out, and --last-line end loads it", f.last)
 		}
 		r.Skip(rec, "another table")
@@ -70,11 +70,6 @@ func (r *Rows) outside(rec *Record) (bad string) {
 				f.header.Line)
 		}
 		r.Skip(rec, "above the header")
-	case rec.Line == f.unitsLine && f.unitsDoubted:
-		return fmt.Sprintf("the line seems to contain units, but could be a row: "+
-			"--header %d-%d leaves it out, and --header %[1]d reads it as a row", f.header.Line, rec.Line)
-	case rec.Line == f.unitsLine:
-		r.Skip(rec, "units")
 	}
 	return ""
 }

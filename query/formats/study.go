@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -24,7 +24,7 @@ type Given struct {
 	Dates map[string]string
 }
 
-// ParseDates reads dmy, or born=dmy,seen=seconds.
+// ParseDates reads dmy, dmy-1950, or born=dmy,seen=seconds.
 func ParseDates(s string) (map[string]string, error) {
 	dates := map[string]string{}
 	for part := range strings.SplitSeq(s, ",") {
@@ -33,13 +33,41 @@ func ParseDates(s string) (map[string]string, error) {
 			column, how = "", part
 		}
 		how = strings.ToLower(strings.TrimSpace(how))
-		if !slices.Contains(orders, Order(how)) && !slices.Contains(counts, Count(how)) {
-			return nil, fmt.Errorf("%w: unknown date format %q: expected one of %s, %s",
+		if datesOf(how) == (Spelling{}) {
+			return nil, fmt.Errorf("%w: unknown date format %q: expected one of %s, %s, or an "+
+				"order with the first of a hundred years, such as dmy-1950",
 				ErrOption, how, joined(orders), joined(counts))
 		}
 		dates[strings.TrimSpace(column)] = how
 	}
 	return dates, nil
+}
+
+// datesOf returns what one format of ParseDates says, or nothing if it is invalid.
+func datesOf(how string) Spelling {
+	order, from, found := strings.Cut(how, "-")
+	year, _ := strconv.Atoi(from)
+	switch {
+	case slices.Contains(counts, Count(how)):
+		return Spelling{Count: Count(how)}
+	case slices.Contains(orders, Order(order)) && (!found || year >= 1000 && year <= 9900):
+		return Spelling{Order: Order(order), FromYear: year}
+	}
+	return Spelling{}
+}
+
+// datesFor returns what the user has said about the dates of each column, and the names that no column has.
+func (g Given) datesFor(columns []string) (dates []Spelling, unknown []string) {
+	dates = slices.Repeat([]Spelling{datesOf(g.Dates[""])}, len(columns))
+	known := NewNames(columns)
+	for _, name := range slices.Sorted(maps.Keys(g.Dates)) {
+		if i, ok := known.Find(name); ok && name != "" {
+			dates[i] = datesOf(g.Dates[name])
+		} else if name != "" {
+			unknown = append(unknown, name)
+		}
+	}
+	return dates, unknown
 }
 
 // Example is a value of the file.
@@ -50,17 +78,36 @@ type Example struct {
 
 func (e Example) String() string { return fmt.Sprintf("%s (line %d)", clip(e.Text), e.Line) }
 
+// examples counts the values that are evidence for one thing, and keeps the first two for messages.
+type examples struct {
+	n     int
+	first []Example
+}
+
+func (v *examples) add(e Example) {
+	if v.n++; v.n <= 2 {
+		v.first = append(v.first, Example{e.Line, strings.Clone(e.Text)})
+	}
+}
+
+func (v *examples) String() string {
+	if len(v.first) == 1 {
+		return v.first[0].String()
+	}
+	return fmt.Sprintf("%s and %s", v.first[0], v.first[1])
+}
+
 // evidence is what the values of one column say about how they are typed.
 type evidence struct {
 	Column
-	given        string // the column's Order or Count in Given.Dates, or ""
-	numbers      numberEvidence
-	order        orderEvidence
-	counts       countEvidence
-	nulls        votes // NA in a column of text
-	texts, codes bool  // in a column of text: longer ones, and short ones in capitals
-	empty        bool  // a column of text has ""
-	readable     int   // values that are no text
+	given   Spelling // by Given.Dates
+	numbers numberEvidence
+	order   orderEvidence
+	counts  countEvidence
+	nulls   examples // NA and the like in a column of text
+	empty   bool     // a column of text has ""
+	dated   bool     // a column of dates has one
+	proved  bool     // several numbers had proved the decimal separator when it was decided
 }
 
 // Study looks at the values of all columns, then decides how each column is read.
@@ -68,54 +115,32 @@ type Study struct {
 	columns []evidence
 	given   Given
 	unknown []string // the names in Given.Dates that no column has
-	missing bool     // NA stands where numbers and dates are missing: then it means that in texts, too
-	first   *Record  // the first row, which may be one of units
-	bind    []int
-	rows    int
-	decided bool // no later row is held back as one of units
-	plain   bool // some field is not in quotes
+	plain   bool     // some field is not in quotes
 }
 
 // NewStudy begins.
 func NewStudy(columns []Column, given Given) *Study {
-	s := &Study{given: given, columns: make([]evidence, len(columns))}
 	names := make([]string, len(columns))
 	for i, c := range columns {
-		s.columns[i], names[i] = evidence{Column: c, given: given.Dates[""]}, c.Name
+		names[i] = c.Name
 	}
-	known := NewNames(names)
-	for _, name := range slices.Sorted(maps.Keys(given.Dates)) {
-		if i, ok := known.Find(name); ok && name != "" {
-			s.columns[i].given = given.Dates[name]
-		} else if name != "" {
-			s.unknown = append(s.unknown, name)
-		}
+	dates, unknown := given.datesFor(names)
+	s := &Study{given: given, unknown: unknown}
+	for i, c := range columns {
+		s.columns = append(s.columns, evidence{Column: c, given: dates[i]})
 	}
 	return s
 }
 
 // Row looks at a row; bind has the column of each field, or -1.
 func (s *Study) Row(rec *Record, bind []int) {
-	if rec.Total || rec.Footnote || rec.Bad != "" {
-		return
-	}
-	s.rows++
-	if s.rows == 1 && !s.decided {
-		s.first, s.bind = rec.clone(), bind
-		return
-	}
-	s.add(rec, bind)
-}
-
-func (s *Study) add(rec *Record, bind []int) {
-	if len(rec.Fields) != len(bind) {
+	if rec.Aside.Kind != "" || rec.Bad != "" || len(rec.Fields) != len(bind) {
 		return
 	}
 	s.plain = s.plain || slices.Contains(rec.Quoted[:len(rec.Quoted)-rec.Missing], false)
 	for i, c := range bind {
-		if c >= 0 && rec.IsTyped(i) && isNumber(s.columns[c].Type) {
-			s.columns[c].readable++ // and no evidence of how texts write numbers
-		} else if c >= 0 {
+		// A workbook's own number is no evidence of how its texts write numbers.
+		if c >= 0 && (!rec.IsTyped(i) || !isNumber(s.columns[c].Type)) {
 			s.Value(c, Example{rec.Line, rec.Fields[i]}, rec.Quoted[i])
 		}
 	}
@@ -126,36 +151,17 @@ func (s *Study) Value(column int, e Example, quoted bool) {
 	c := &s.columns[column]
 	if c.Type.IsText() {
 		c.empty = c.empty || quoted && e.Text == ""
-		if c.texts {
-			return
-		}
-		if !quoted && textNulls[e.Text] {
-			if e.Text == "NA" { // the others are no codes
-				c.nulls.add(e)
-			}
-		} else if len(e.Text) > 3 || strings.ToUpper(e.Text) != e.Text {
-			c.texts = true
-		} else if strings.ToLower(e.Text) != e.Text {
-			c.codes = true
+		if !quoted && (e.Text == "NA" || e.Text == "NULL") {
+			c.nulls.add(e)
 		}
 		return
 	}
-	s.missing = s.missing || !quoted && e.Text == "NA"
-	if e.Text = strings.TrimSpace(e.Text); s.isNull(e.Text) {
-		return
-	}
-	switch {
+	switch e.Text = strings.TrimSpace(e.Text); {
+	case s.isNull(e.Text):
 	case isNumber(c.Type):
-		if c.numbers.add(c.Type, e) {
-			c.readable++
-		}
+		c.numbers.add(e)
 	case isDate(c.Type):
 		c.date(e)
-	case c.readable == 0:
-		r := Reading{Type: c.Type}
-		if _, err := r.Parse(e.Text, false); err == nil {
-			c.readable++
-		}
 	}
 }
 
@@ -182,55 +188,17 @@ func (c *evidence) date(e Example) {
 		}
 		c.order.add(&m, e)
 	}
-	c.readable++
+	c.dated = true
 }
 
 // Open says whether more rows could change what is decided: only then is a large file read as a whole before its first row is written.
 func (s *Study) Open() bool {
 	for i := range s.columns {
 		c := &s.columns[i]
-		undated := isDate(c.Type) && (c.readable == 0 || c.order.n > 0 || c.counts.all.n > 0)
-		if undated || s.nulls(c) != "" || c.empty && !s.plain || s.isDecimalOpen(c) {
+		undated := isDate(c.Type) && (!c.dated || c.order.n+c.order.short.n+c.counts.all.n > 0)
+		if undated || c.empty && !s.plain || isNumber(c.Type) && s.given.Decimal == 0 && c.numbers.isOpen(isInteger(c.Type)) {
 			return true
 		}
 	}
 	return false
-}
-
-// units says whether the first row has the units of the columns: where others have values, it has texts without digits, or nothing but dashes.
-// A row that has a text for a text column could be data, and is taken for units only if its other words look like units.
-// The row is doubted if any of its words is no known unit.
-func (s *Study) units(f *File) (units, doubted bool) {
-	if s.first == nil || f.Header == "" || f.o.HeaderLine > 0 || f.unloaded || len(s.first.Fields) < len(s.bind) {
-		return false, false
-	}
-	found, dashes, texts, words := false, false, false, false
-	for i, c := range s.bind {
-		text := strings.TrimSpace(s.first.Fields[i])
-		switch {
-		case c < 0 || text == "":
-		case s.first.Quoted[i]:
-			texts, doubted = true, doubted || !looksLikeUnit(text)
-		case strings.Trim(text, "-–—=") == "":
-			dashes = dashes || utf8.RuneCountInString(text) > 1 // A single dash is a value, or null.
-		case s.columns[c].Type.IsText():
-			texts, doubted = true, doubted || !looksLikeUnit(text)
-		case nullWords[text]:
-		case strings.ContainsAny(text, "0123456789") || s.columns[c].readable == 0:
-			return false, false
-		default:
-			r := Reading{Type: s.columns[c].Type, Decimal: '.'}
-			if _, err := r.Parse(text, false); err == nil {
-				return false, false
-			}
-			found, words = true, words || !looksLikeUnit(text)
-		}
-	}
-	return found && (!texts || !words) || dashes && !texts, doubted || words
-}
-
-// looksLikeUnit accepts known units, and words with brackets or signs: kg, EUR, (years), m/s, %.
-func looksLikeUnit(text string) bool {
-	_, unit := cutUnit("1 " + text)
-	return unit != "" || strings.ContainsAny(text, "([/%°µ²³") || slices.Contains([]string{"m", "s", "h", "l", "K"}, text)
 }

@@ -16,7 +16,6 @@ type Survey struct {
 	Rows    int64
 	Ignored int64 // records that are not among Rows, because they are malformed or have totals
 
-	first *Record // may be one of units
 	index map[string]int
 	given Given
 	room  int // for the values of JSON's columns
@@ -46,10 +45,13 @@ func (f *File) Survey(given Given) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
+	shareDecimal(s.Columns, f.dialect.Delimiter)
 	for _, g := range s.Columns {
-		if g.lacksOrder() && g.Type(given.Decimal).IsText() {
-			f.note("%s is kept as text, because the order of day, month and year in its values is unknown: "+
-				"pass --dates with one of %s to read them as dates", g.Name, joined(orders))
+		if g.values > 0 && g.might&aDate != 0 && g.lacksCentury() {
+			f.note("%s is kept as text, because its years have two digits: to read them as dates, pass their order "+
+				"and the first of their hundred years, such as --dates mdy-1950", g.Name)
+		} else if g.numbers.mayBeLists(given.Decimal) && g.might&aNumber != 0 {
+			f.note("%s is kept as text, because %s may be a list: --decimal , reads it as a number", g.Name, g.numbers.commas.first[0].Text)
 		}
 	}
 	return s, nil
@@ -75,10 +77,13 @@ func (s *Survey) rows(f *File) error {
 		rec, err := rows.Read()
 		switch {
 		case err == io.EOF:
-			return s.end(f)
+			if s.Columns == nil {
+				s.Columns = guesses(f.Names, &s.room, s.given)
+			}
+			return nil
 		case err != nil:
 			return err
-		case rec.Bad != "" || rec.Total || rec.Footnote:
+		case rec.Bad != "" || rec.Aside.Kind != "":
 			s.Ignored++
 			continue
 		}
@@ -89,10 +94,7 @@ func (s *Survey) rows(f *File) error {
 			}
 			s.Columns = guesses(names, &s.room, s.given)
 		}
-		if s.Rows++; s.Rows == 1 {
-			s.first = rec.clone()
-			continue
-		}
+		s.Rows++
 		s.row(rec)
 	}
 }
@@ -108,26 +110,6 @@ func (s *Survey) row(rec *Record) {
 			g.Value(rec.Fields[i], rec.Quoted[i])
 		}
 	}
-}
-
-// end looks at the first row, unless it has the units.
-func (s *Survey) end(f *File) error {
-	if s.Columns == nil {
-		s.Columns = guesses(f.Names, &s.room, s.given)
-		return nil
-	}
-	study := Study{first: s.first}
-	for i, g := range s.Columns {
-		study.bind = append(study.bind, i)
-		study.columns = append(study.columns, evidence{Column: Column{g.Name, g.Type(s.given.Decimal)}, readable: g.values})
-	}
-	if units, _ := study.units(f); s.Rows == 1 || !units {
-		s.row(s.first)
-	} else {
-		s.Rows--
-	}
-	shareDecimal(s.Columns, int(s.Rows), f.dialect.Delimiter)
-	return nil
 }
 
 // ObjectsAhead reads all objects before Objects does, or only those of the sample if the input can be read only once.
@@ -215,7 +197,8 @@ func (s *Survey) learn(raw []byte) error {
 		if _, ok := s.index[fmt.Sprint(name)]; !ok {
 			s.index[fmt.Sprint(name)] = len(s.Columns)
 			g := NewGuess(fmt.Sprint(name))
-			g.given.Dates = s.given.Dates
+			dates, _ := s.given.datesFor([]string{g.Name})
+			g.given.Dates, g.dates = s.given.Dates, dates[0]
 			g.seen.room = &s.room
 			s.Columns = append(s.Columns, g)
 		}

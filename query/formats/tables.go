@@ -8,6 +8,9 @@ import (
 // ToTheEnd is the Options.LastLine of a file that holds one table, whatever it looks like.
 const ToTheEnd = -1
 
+// At most maxUndecided rows of maxUndecidedBytes each wait until it is known whether they begin a second table.
+const maxUndecided, maxUndecidedBytes = 16, 64 << 10
+
 // boundary is a place in a file where a second table may begin.
 type boundary struct {
 	last   int64 // the last line of the first table, if one ends here
@@ -84,13 +87,13 @@ func (f *File) findEnd(header *shape) error {
 }
 
 // scanned returns the next record of the file, once it is known whether a second table begins there. A doubt is an
-// error before the load, and a note when rows have been written.
+// error before the load. When rows have been written, it ends the table, so that the lines below are rejected.
 func (r *Rows) scanned() (*Record, error) {
 	for len(r.decided) == 0 {
 		if r.failed != nil {
 			return nil, r.failed
 		}
-		rec, err := r.verified()
+		rec, err := r.read()
 		if err != nil {
 			r.decided, r.undecided, r.failed = r.undecided, nil, err
 			continue
@@ -105,17 +108,16 @@ func (r *Rows) scanned() (*Record, error) {
 			r.skipBlank(rec)
 			continue
 		}
-		if b, v := r.scan.add(rec); v == maybeAnother && !r.ahead {
-			r.file.note("%s may be the header of a second table, and was read as a row; "+
-				"--last-line %d loads only the lines above it", b.header.example(), b.last)
-			r.scan = nil // one note is enough, and the next row of that table isn't a third
-		} else if v != sameTable {
+		if b, v := r.scan.add(rec); v != sameTable {
+			if !r.ahead {
+				v = anotherTable
+			}
 			if err := r.file.endAt(b, v); err != nil {
 				return nil, err
 			}
 			r.scan = nil
 		}
-		hold := r.scan != nil && r.scan.undecided() && len(r.undecided) < maxHeld && len(rec.Raw) <= maxTotalBytes
+		hold := r.scan != nil && r.scan.undecided() && len(r.undecided) < maxUndecided && len(rec.Raw) <= maxUndecidedBytes
 		if !hold && len(r.undecided) == 0 {
 			return rec, nil
 		}
@@ -166,7 +168,7 @@ func (f *File) endAt(b boundary, v verdict) error {
 			},
 		}
 	}
-	f.last = b.last
+	f.last, f.nextHeader = b.last, b.header.Line
 	next := fmt.Sprintf("--header %d loads the next", b.header.Line)
 	if f.openEnded != nil { // too far down for --header
 		next = fmt.Sprintf("`tail -n +%d` makes a file of the next", b.header.Line)

@@ -54,9 +54,16 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 	}
 	d := &design{types: map[string]*types.Type{}, next: survey.Rows + survey.Ignored + 1}
 	var names []string
+	if d.in, err = l.keyspaceKind(ctx, conn); err != nil {
+		return nil, err
+	}
 	for _, g := range survey.Columns {
 		names = append(names, g.Name)
 		d.types[g.Name] = g.Type(l.o.Decimal)
+		if d.types[g.Name] == types.TimestampType && !d.holdsFraction(g.Fraction) {
+			d.types[g.Name] = types.VarcharType
+			f.Notes = append(f.Notes, g.Name+" is kept as text, because a timestamp would drop digits of its seconds")
+		}
 		if g.IsKey() {
 			d.candidates = append(d.candidates, g.Name)
 		}
@@ -67,11 +74,13 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 	return d, l.completeDesign(ctx, conn, f, d, names)
 }
 
+// holdsFraction reports whether a timestamp keeps so many digits after the seconds. A database's has microseconds.
+func (d *design) holdsFraction(digits int) bool {
+	return digits <= 3 || digits <= 6 && d.in.Database != ""
+}
+
 // completeDesign gives a design that has its types and candidates the names, the key and the statements.
 func (l *loader) completeDesign(ctx context.Context, conn Conn, f *formats.File, d *design, names []string) (err error) {
-	if d.in, err = l.keyspaceKind(ctx, conn); err != nil {
-		return err
-	}
 	if d.in.Database != "" {
 		d.useMicroseconds()
 	}

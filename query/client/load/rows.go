@@ -2,7 +2,6 @@ package load
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"sort"
 	"sync"
@@ -262,23 +261,10 @@ func (s *csvSource) next() (*row, *reject, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	rec, w, bad := &c.record, c.row, c.bad
-	if !rec.Total && !rec.Footnote {
-		return w, bad, nil
+	if c.record.Aside.Kind != "" {
+		return s.setAside(&c.record, c.row, c.bad)
 	}
-	kind := "footnote"
-	if rec.Total {
-		kind = "row of totals"
-	}
-	switch {
-	case bad != nil, rec.Footnote, s.keyless && (rec.AfterBlank || s.addsUp(rec)): // The line is no row.
-		s.rows.Skip(rec, kind)
-		return s.next()
-	case rec.TotalInQuotes() && s.counter == 0:
-		return w, nil, nil
-	}
-	return nil, w.reject("", "", fmt.Sprintf("the line looks like a %s, but could be data: "+
-		"--last-line %d leaves it out, and --last-line end loads it", kind, rec.Line-1)), nil
+	return c.row, c.bad, nil
 }
 
 // group is rows of one partition that may go into one request.

@@ -30,8 +30,8 @@ const (
 	parserCost = 24 << 20 // the parser's memory for a tag of MaxTextBytes that is all attributes
 )
 
-// MainPart is the file by which a zip is recognized as a workbook.
-const MainPart = "xl/workbook.xml"
+// A zip is a workbook if it has one of these files. RootPart names the main part, which is usually MainPart.
+const MainPart, RootPart = "xl/workbook.xml", "_rels/.rels"
 
 // ErrDamaged is in the error for a file that breaks the format.
 var ErrDamaged = errors.New("the workbook is damaged")
@@ -61,6 +61,7 @@ type Book struct {
 	account  *budget.Account
 	held     int64
 	files    map[string]*zip.File // by name in lower case
+	main     string               // the part that lists the sheets
 	strings  []string
 	styles   []style
 	from1904 bool
@@ -68,7 +69,7 @@ type Book struct {
 
 // Open reads what the sheets of a workbook share. size is that of the zip. The caller must close the book.
 func Open(ctx context.Context, z *zip.Reader, size int64) (*Book, error) {
-	b := &Book{ctx: ctx, account: budget.From(ctx), files: map[string]*zip.File{}}
+	b := &Book{ctx: ctx, account: budget.From(ctx), files: map[string]*zip.File{}, main: MainPart}
 	if err := b.open(z, size); err != nil {
 		b.Close()
 		return nil, err
@@ -148,11 +149,21 @@ func (b *Book) scan(name string, visit func(*part, xml.StartElement) error) erro
 // readRelationships returns the parts of worksheets by their ids, and other parts by their types.
 func (b *Book) readRelationships() (sheets, shared map[string]string, err error) {
 	sheets = map[string]string{}
-	shared = map[string]string{"styles": "xl/styles.xml", "sharedStrings": "xl/sharedStrings.xml"}
-	err = b.scan("xl/_rels/workbook.xml.rels", func(_ *part, e xml.StartElement) error {
+	err = b.scan(RootPart, func(_ *part, e xml.StartElement) error {
+		if path.Base(attribute(e, "Type")) == "officeDocument" {
+			b.main = path.Clean("/" + attribute(e, "Target"))[1:]
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	folder, name := path.Split(b.main)
+	shared = map[string]string{"styles": folder + "styles.xml", "sharedStrings": folder + "sharedStrings.xml"}
+	err = b.scan(folder+"_rels/"+name+".rels", func(_ *part, e xml.StartElement) error {
 		id, kind, target := attribute(e, "Id"), path.Base(attribute(e, "Type")), attribute(e, "Target")
 		if !strings.HasPrefix(target, "/") {
-			target = "/xl/" + target
+			target = "/" + folder + target
 		}
 		target = path.Clean(target)[1:]
 		if shared[kind] != "" {
@@ -169,7 +180,7 @@ func (b *Book) readRelationships() (sheets, shared map[string]string, err error)
 
 func (b *Book) readSheets(parts map[string]string) error {
 	taken := map[string]bool{}
-	return b.scan(MainPart, func(_ *part, e xml.StartElement) error {
+	return b.scan(b.main, func(_ *part, e xml.StartElement) error {
 		if e.Name.Local == "workbookPr" && attribute(e, "date1904") != "" {
 			b.from1904, _ = strconv.ParseBool(attribute(e, "date1904"))
 		}
