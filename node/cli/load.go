@@ -20,12 +20,13 @@ import (
 )
 
 const loadDescription = `Reads CSV with any delimiter, TSV, JSON (one object per line, or an array), .xlsx and Parquet,
-optionally compressed as .gz, .zst or .zip. Use - for standard input. The format, the header line,
-and the style of numbers and dates are detected. If the file is ambiguous, the command asks, or
-stops and names the flag to set, before it writes anything.
+optionally compressed as .gz, .zst or .zip. Name files, a folder, or - for standard input. The format,
+the header line, and the style of numbers and dates are detected. If the file is ambiguous, the command
+asks, or stops and names the flag to set, before it writes anything.
 
-The header names the columns, unless you pass --columns. Rejected rows are written to FILE.rejects
-and the reasons to FILE.rejects.errors; the exit status is then 2.
+The header names the columns, unless you pass --columns. Each line is a whole row. Rejected rows are
+written to FILE.rejects and the reasons to FILE.rejects.errors. The exit status is 2 if rows were
+rejected, or if different lines had one key. If a load stops, run the same command with --resume.
 
 A file named .lp, or any file with --format lp, has InfluxDB's line protocol. It names its own tables,
 so pass --keyspace instead of --table. Its bad lines are counted and reported, without a rejects file.
@@ -34,6 +35,7 @@ Examples:
   nodedb load flights.csv.zst --table nyc.flights --null NA 127.0.0.2
   nodedb load people.csv --table shop.people --create --key id --dry-run
   nodedb load orders.csv --database shop --table orders --create --key id
+  nodedb load exports/ --table shop.orders --resume
   nodedb load metrics.lp.gz --keyspace telegraf --precision s`
 
 // LoadCommand is `nodedb load`.
@@ -41,7 +43,7 @@ func LoadCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "load",
 		Usage:       "load CSV, JSON, Excel, Parquet or line protocol files into a table",
-		ArgsUsage:   "FILE …|- [HOST]",
+		ArgsUsage:   "FILE …|FOLDER|- [HOST]",
 		Description: loadDescription,
 		Flags: []cli.Flag{
 			databaseFlag(),
@@ -65,20 +67,23 @@ func LoadCommand() *cli.Command {
 			&cli.StringFlag{Name: "quote", Usage: "quote `CHARACTER`: \" or '"},
 			&cli.BoolFlag{Name: "keep-spaces", Usage: "keep the spaces after delimiters, even if every row has them"},
 			&cli.StringFlag{Name: "null",
-				Usage: "`TEXT` that means null (default: an empty field, and unquoted NA, #N/A and NULL)"},
+				Usage: "`TEXT` that means null (default: an empty field, \\N, and outside text columns NA and the like)"},
 			&cli.StringFlag{Name: "dates",
-				Usage: "date `FORMAT`: dmy, mdy or ymd; for numeric dates digits, seconds, millis, micros, nanos, serial " +
-					"or raw; per column as in born=dmy,seen=seconds"},
+				Usage: "date `FORMAT`: dmy, mdy or ymd, or dmy-1950 for two-digit years from 1950 to 2049; for numeric dates " +
+					"digits, seconds, millis, micros, nanos, serial or raw; per column as in born=dmy,seen=seconds"},
 			&cli.StringFlag{Name: "decimal", Usage: "decimal `SEPARATOR`: a point or a comma"},
 			&cli.StringFlag{Name: "sheet", Usage: "`NAME` of the sheet in an Excel workbook"},
 			&cli.StringFlag{Name: "format", Usage: "file `FORMAT`: csv, tsv, ndjson, lp or dynamodb (default: detected, except for dynamodb)"},
 			&cli.StringFlag{Name: "keyspace", Usage: "`NAME` of the keyspace for line protocol; an export file of InfluxDB names its own"},
 			&cli.StringFlag{Name: "precision", Usage: "`UNIT` of the times in line protocol: ns, us, ms or s (default: ns)"},
 			&cli.StringFlag{Name: "delimiter", Usage: "`CHARACTER` between fields (default: detected)"},
-			&cli.StringFlag{Name: "encoding", Usage: "`NAME` of the text encoding, such as windows-1251"},
+			&cli.StringFlag{Name: "encoding",
+				Usage: "`NAME` of the text encoding, such as windows-1252 (default: UTF-8, or as a byte order mark says)"},
 			&cli.StringFlag{Name: "escape", Usage: "`STYLE` of backslash escapes: none, backslash or cqlsh"},
 			&cli.BoolFlag{Name: "skip-unknown", Usage: "skip fields that have no column in the table"},
-			&cli.BoolFlag{Name: "write-nulls", Usage: "write nulls too, so that they clear the values of existing rows"},
+			&cli.BoolFlag{Name: "skip-nulls", Usage: "update rows partially: a null leaves the stored value"},
+			&cli.BoolFlag{Name: "overwrite", Usage: "let a line replace an earlier line with its key, and a row of a database"},
+			&cli.BoolFlag{Name: "resume", Usage: "complete a load that has stopped; the files and the other flags must be the same"},
 			&cli.Int64Flag{Name: "max-rejects", Value: load.DefaultMaxRejects,
 				Usage: "stop after more than `N` rejected rows; 0 means no limit"},
 			&cli.IntFlag{Name: "port", Value: 9042, Usage: "CQL `PORT`", EnvVars: []string{"NODEDB_NATIVE_TRANSPORT_PORT", "CQLSH_PORT"}},
@@ -107,6 +112,10 @@ func runLoad(ctx context.Context, c *cli.Context) error {
 	files, host := filesAndHost(c.Args().Slice())
 	if host != "" && c.IsSet("host") {
 		return errTwoHosts(c, host)
+	}
+	files, err := load.Files(files)
+	if err != nil {
+		return err
 	}
 	if isLineProtocol(c, files) {
 		if databaseOf(c) != "" {
@@ -152,19 +161,25 @@ func reportLoad(c *cli.Context, summary load.Summary, err error) error {
 	if err != nil || summary.Preview != nil {
 		return err
 	}
-	if summary.Rejects > 0 {
+	if summary.Rejects+summary.Overwritten > 0 {
 		return cli.Exit("", exitRejects)
 	}
 	return nil
 }
 
 // filesAndHost tells files from the host that may follow them: a last argument that is no file, and isn't named like one.
+// A folder may have a host's name, so it counts as one unless it follows another folder.
 func filesAndHost(args []string) (files []string, host string) {
 	last := len(args) - 1
-	if last < 1 || looksLikeFile(args[last]) {
+	if last < 1 || looksLikeFile(args[last]) || isFolder(args[0]) && isFolder(args[last]) {
 		return args, ""
 	}
 	return args[:last], args[last]
+}
+
+func isFolder(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 func looksLikeFile(arg string) bool {

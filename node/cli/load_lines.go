@@ -98,7 +98,8 @@ func loadLines(ctx context.Context, c *cli.Context, files []string, host string)
 	}
 	for _, name := range load.OptionNames {
 		if c.IsSet(name) && name != "format" && name != "max-rejects" {
-			return load.Summary{}, fmt.Errorf("%w: --%s does not apply to line protocol", load.ErrOptions, name)
+			advice := map[string]string{"resume": ": load the file again, which repeats only the points that have no time"}
+			return load.Summary{}, fmt.Errorf("%w: --%s does not apply to line protocol%s", load.ErrOptions, name, advice[name])
 		}
 	}
 	l := linesLoad{address: nodeAddress(c, host), maxRejects: c.Int64("max-rejects")}

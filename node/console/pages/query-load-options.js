@@ -25,7 +25,9 @@ const options = {
   sheet: {label: 'Sheet'},
   'short-rows': {label: 'Short rows', hint: 'null or reject', value: /null|reject/},
   'skip-unknown': {label: 'Skip unknown columns', hint: 'true or false', value: /(?:)/},
-  'write-nulls': {label: 'Nulls clear existing values', hint: 'true or false', value: /(?:)/},
+  'skip-nulls': {label: 'Nulls keep existing values', hint: 'true or false', value: /(?:)/},
+  overwrite: {label: 'Overwrite rows with the same key', hint: 'true or false', value: /(?:)/},
+  resume: {label: 'Resume a load that stopped', hint: 'true or false', value: /(?:)/},
   'max-rejects': {label: 'Limit of rejected rows', hint: '100'},
 };
 

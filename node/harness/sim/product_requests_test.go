@@ -125,7 +125,8 @@ func (r *productRun) httpWrite(s productStep) stepOutcome {
 }
 
 // load uploads a CSV file with a row for each partition, which the loader sorts. The step's key comes a second time, and that
-// last line must win. In every third file it has a null, which must clear the old value.
+// last line must win. In every third file it has a null, which must clear the old value. Every other file is sent twice,
+// as if the first response had been lost, and is resumed the second time.
 func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	if r.settle(); !r.localIsQuorum(r.placed(t)) {
 		return stepSkipped
@@ -134,7 +135,7 @@ func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 	route := fmt.Sprintf("POST /v1/load/%s/%s", t.Keyspace, t.Name)
 	w, field := r.insertion(t, k, value, "v"), fmt.Sprint(value)
 	if value%3 == 0 {
-		w, field, route = r.insertion(t, k, value), "", route+"?write-nulls=true"
+		w, field = r.insertion(t, k, value), ""
 		w.records = append(w.records, cellRecord(k, "v", 0, model.Null))
 	}
 	file := fmt.Sprintf("p,%s,v\n", t.Clustering)
@@ -146,7 +147,9 @@ func (r *productRun) load(s productStep, t *model.Table) stepOutcome {
 		}
 	}
 	file += fmt.Sprintf("%d,%s,%s\n", k.P, t.Written(k.C), field)
-	r.judge(model.Accept, route, r.request(r.coordinator(s), route, file, "").err())
+	for _, query := range []string{"", "?resume=true"}[:1+value%2] {
+		r.judge(model.Accept, route+query, r.request(r.coordinator(s), route+query, file, "").err())
+	}
 	r.apply(w, time.Now().UnixMicro(), 0, begun, false)
 	return stepRan
 }

@@ -27,12 +27,12 @@ const blocksPerCore, maxBlocks = 4, 32
 type converted struct {
 	record  formats.Record
 	row     *row
-	bad     *reject
+	bad     *Reject
 	reports []func(*formats.File) // wait for the row's turn, because a File names the first of each kind
 }
 
-// convertFunc fills in what becomes of a record, which has a number among the data rows. It belongs to one goroutine.
-type convertFunc func(c *converted, number int64)
+// convertFunc fills in what becomes of a record. It belongs to one goroutine.
+type convertFunc func(c *converted)
 
 // recordSource is a source whose records can be converted independently of each other.
 type recordSource interface {
@@ -52,7 +52,6 @@ type block struct {
 // lookahead is the records that were read and not yet taken.
 type lookahead struct {
 	source recordSource
-	number int64 // of the last record that was read
 
 	convert convertFunc // without blocks, each record is converted when the loader asks for it
 	present converted
@@ -91,8 +90,8 @@ func (a *lookahead) convertOne() (*converted, error) {
 	if a.convert == nil {
 		a.convert = a.source.newConverter()
 	}
-	a.number, a.present = a.number+1, converted{record: *rec}
-	a.convert(&a.present, a.number)
+	a.present = converted{record: *rec}
+	a.convert(&a.present)
 	return &a.present, nil
 }
 
@@ -122,13 +121,13 @@ func (a *lookahead) convertBlocks() error {
 		if a.blocks[i] == nil {
 			a.blocks[i] = &block{convert: a.source.newConverter()}
 		}
-		b, before := a.blocks[i], a.number
+		b := a.blocks[i]
 		bytes += a.fill(b)
 		a.ready = a.blocks[:i+1]
 		group.Go(func() (err error) {
 			defer budget.Recover(&err, "converting rows")
 			for j := range b.rows {
-				b.convert(&b.rows[j], before+1+int64(j))
+				b.convert(&b.rows[j])
 			}
 			return nil
 		})
@@ -151,6 +150,5 @@ func (a *lookahead) fill(b *block) (bytes int) {
 		own.Fields, own.Quoted, own.Typed = b.fields[first:], b.quoted[first:], slices.Clone(rec.Typed)
 		b.rows, bytes = append(b.rows, converted{record: own}), bytes+len(rec.Raw)
 	}
-	a.number += int64(len(b.rows))
 	return bytes
 }

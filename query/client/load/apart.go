@@ -1,9 +1,9 @@
 package load
 
 import (
+	"bytes"
 	"context"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
@@ -31,7 +31,6 @@ type apart struct {
 
 	rowTime, rowEnd int // the same of the row itself
 
-	seed  maphash.Seed
 	lanes [apartLanes]chan *row // by partition: two rows bring the same statics
 	owned sync.WaitGroup
 }
@@ -50,7 +49,7 @@ func (a *apart) takesAll() bool { return a.times || a.table.Counter }
 
 // mustSplit reports whether a row is too large for one request, and can be written in several.
 func (l *loader) mustSplit(w *row) bool {
-	if w.size <= maxWriteBytes || l.o.lent || l.stmt.conditional {
+	if w.size <= maxWriteBytes || l.o.lent || l.stmt.exists == errKeyTaken {
 		return false
 	}
 	for i, t := range l.stmt.types {
@@ -102,7 +101,7 @@ func (l *loader) idleStatement(all []column) string {
 		return "SELECT " + quote(all[0].name) + " FROM " + l.apart.table.String()
 	}
 	columns := slices.DeleteFunc(slices.Clone(all), func(c column) bool { return c.kind == "times" })
-	return l.newStatement(columns, 0, false).cql
+	return l.newStatement(columns, nil).cql
 }
 
 // openApart learns the table's types. Uploads through a node's own listener have no session.
@@ -110,7 +109,7 @@ func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 	if l.o.lent {
 		return nil, fmt.Errorf("%w: write times can be loaded only with the nodedb load command", ErrOptions)
 	}
-	a := &apart{l: l, times: times, seed: maphash.MakeSeed()}
+	a := &apart{l: l, times: times}
 	var err error
 	if a.s, err = session.Open(ctx, session.Options{Hosts: l.o.Hosts, Single: l.o.Single, Consistency: l.o.Consistency, Connect: l.o.Connect}); err != nil {
 		return nil, err
@@ -157,6 +156,7 @@ func (a *apart) begin(ctx context.Context, columns []column) {
 		a.owned.Go(func() {
 			for w := range a.lanes[i] {
 				a.settle(ctx, w)
+				a.l.sender.jobs.Done()
 			}
 		})
 	}
@@ -179,13 +179,9 @@ func (a *apart) typesOf(columns []column) []*types.Type {
 }
 
 // submit gives a row to its partition's lane. It waits for room.
-func (a *apart) submit(w *row) {
-	var h maphash.Hash
-	h.SetSeed(a.seed)
-	for i := range a.table.Key(false) {
-		_, _ = h.Write(w.values[a.value[i]])
-	}
-	a.lanes[h.Sum64()%apartLanes] <- w
+func (a *apart) submit(w *row, partition uint64) {
+	a.l.sender.jobs.Add(1)
+	a.lanes[partition>>32%apartLanes] <- w
 }
 
 // close waits for all rows.
@@ -206,21 +202,23 @@ func (a *apart) settle(ctx context.Context, w *row) {
 		err = a.checkSplit(w)
 	}
 	begun := err == nil
-	for _, r := range a.rowsOf(w) {
-		if err == nil {
-			err = a.write(ctx, r)
-		}
+	rows := a.rowsOf(w)
+	newest := max(rows[0].Newest(), rows[len(rows)-1].Newest(), rows[len(rows)-1].Marker.Time)
+	if !a.times {
+		newest = types.Int64(w.values[len(w.values)-1])
 	}
-	if err == nil {
+	for i := 0; i < len(rows) && err == nil; i++ {
+		err = a.write(ctx, w, rows[i], newest)
+	}
+	switch {
+	case err == nil:
 		a.l.sender.rows.Add(1)
-		return
-	}
-	if split && begun {
-		err = fmt.Errorf("%w. The row takes several requests, so a part of it may have been written", err)
-	}
-	a.l.sender.rejectAll([]*row{w}, err)
-	if session.Passing(err) && ctx.Err() == nil {
+	case session.Passing(err) || fatal(err):
 		a.l.sender.fail(fmt.Errorf("%w: row %d (line %d): %w", ErrStopped, w.number, w.line, err))
+	case split && begun && err != errKeyExists:
+		a.l.sender.refuse(w, fmt.Errorf("%w. The row takes several requests, so a part of it may have been written", err))
+	default:
+		a.l.sender.refuse(w, err)
 	}
 }
 
@@ -238,12 +236,50 @@ func (a *apart) checkSplit(w *row) error {
 	return nil
 }
 
-// write writes a row. Its collections are compared with the stored ones, which they replace.
-func (a *apart) write(ctx context.Context, r *cells.Row) error {
-	a.l.sender.requests.Add(1)
-	if a.table.Counter {
-		return a.setCounters(ctx, r)
+// write writes a row or its statics, and clears as of a time the columns that are null or empty.
+func (a *apart) write(ctx context.Context, w *row, r *cells.Row, time int64) (err error) {
+	var nulls []int
+	var clearing cells.Change
+	for i := len(a.table.Key(true)); i < len(a.value); i++ {
+		given := a.value[i] >= 0 && !w.unset[a.value[i]] && (a.table.Columns[i].Kind == cells.Static) == r.Statics
+		if given && !slices.ContainsFunc(r.Cells, func(c cells.Cell) bool { return c.Column == i }) {
+			nulls = append(nulls, i)
+			a.writer.DeleteCell(&clearing, r, &cells.Cell{Column: i, Time: time})
+		}
 	}
+	if r.Statics && len(r.Cells)+len(nulls) == 0 {
+		return nil
+	}
+	a.l.sender.requests.Add(1)
+	var have *cells.Row
+	if a.table.Counter || a.l.keepsRows() && !r.Statics {
+		have, err = a.reader.Again(ctx, r)
+	}
+	switch {
+	case err != nil:
+	case a.table.Counter:
+		return a.setCounters(ctx, r, have, nulls)
+	case have != nil && (!a.l.o.Resume || !hasValuesOf(have, r, a.value)):
+		return errKeyExists
+	case !r.Statics || len(r.Cells) > 0:
+		err = a.put(ctx, r)
+	}
+	if err != nil || len(nulls) == 0 {
+		return err
+	}
+	return a.s.Write(ctx, &session.Write{Statements: clearing.Statements})
+}
+
+// hasValuesOf reports whether a stored row has the same values as want, in the columns that have markers.
+func hasValuesOf(have, want *cells.Row, markers []int) bool {
+	given := slices.DeleteFunc(have.Cells, func(c cells.Cell) bool { return markers[c.Column] < 0 })
+	return slices.EqualFunc(given, want.Cells, func(a, b cells.Cell) bool {
+		return a.Column == b.Column && bytes.Equal(a.Path, b.Path) && bytes.Equal(a.Value, b.Value)
+	})
+}
+
+// put writes a row's values. Its collections are compared with the stored ones, which they replace.
+func (a *apart) put(ctx context.Context, r *cells.Row) error {
 	c := a.writer.Change(r, nil, 0)
 	isElement := func(c cells.Cell) bool { return c.Path != nil }
 	if c.Fragile || !a.times && slices.ContainsFunc(r.Cells, isElement) {
@@ -256,7 +292,7 @@ func (a *apart) write(ctx context.Context, r *cells.Row) error {
 	return a.s.Write(ctx, &session.Write{Statements: c.Statements, Now: c.Now})
 }
 
-// rowsOf makes a row, and the statics that it tells. What has no write time is written now.
+// rowsOf returns the statics of a line, and its row if it has one. What has no write time is written now.
 func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 	keys, whole := len(a.table.Key(false)), len(a.table.Key(true))
 	stamp := types.Int64(w.values[len(w.values)-1])
@@ -285,9 +321,7 @@ func (a *apart) rowsOf(w *row) (all []*cells.Row) {
 			into.Add(a.table, i, value, a.numbers(w, a.time[i], c, value, stamp), a.numbers(w, a.end[i], c, value, end))
 		}
 	}
-	if statics.Key = r.Key; len(statics.Cells) > 0 {
-		all = append(all, statics)
-	}
+	statics.Key, all = r.Key, append(all, statics)
 	if len(r.Clustering) > 0 || keys == whole {
 		r.Clustering = append(r.Clustering, make([][]byte, whole-keys-len(r.Clustering))...) // nulls follow a prefix
 		if a.mark(r, w); len(r.Cells) == 0 && end != 0 {

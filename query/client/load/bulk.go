@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -40,14 +39,10 @@ const (
 )
 
 // bulk is between the reader and the sender. add, pass and close belong to the reader, and the rest to one goroutine.
-//
-// Invariant: each row that was added reaches sender.submit, which rejects it if the load has stopped. Only a damaged
-// temporary file or a panic prevents that, and the load's error then says so.
 type bulk struct {
-	sender  *sender
-	keys    []int // the markers of the partition key; none: rows keep their order
-	stream  bool
-	waiting atomic.Int64 // rows that the sender has not got yet
+	sender *sender
+	keys   []int // the markers of the partition key; none: rows keep their order
+	stream bool
 
 	chunk, record, key []byte
 	chunks             chan []byte
@@ -63,22 +58,19 @@ type bulk struct {
 
 // chooseBulk decides whether the table takes batches of many partitions. Cassandra refuses large ones, and in a
 // transactional table each partition is a Paxos round anyway.
-func (l *loader) chooseBulk(ctx context.Context, conn Conn) error {
-	if l.o.BatchRows == 1 || l.stmt.conditional || l.apart != nil && l.apart.takesAll() {
-		return nil
-	}
-	if l.o.Create {
-		if _, err := l.declaredColumns(ctx, conn, nil); err != nil {
-			return err
-		}
-	}
+func (l *loader) chooseBulk() {
 	switch {
+	case l.o.BatchRows == 1 || l.stmt.exists != nil || l.apart != nil && l.apart.takesAll():
 	case l.series:
 		l.bulkRows, l.o.InFlight = seriesBatchRows, min(l.o.InFlight, seriesInFlight)
 	case l.isNodedb && !l.transactional:
 		l.bulkRows, l.o.InFlight = bulkBatchRows, min(l.o.InFlight, bulkInFlight)
 	}
-	return nil
+}
+
+// sortsOnDisk is false for a series table, which prefers its points in the order of time.
+func (l *loader) sortsOnDisk() bool {
+	return l.bulkRows > 0 && l.in.Size > 0 && !l.ordered && !l.series
 }
 
 // startBulk starts the goroutine that sorts.
@@ -87,10 +79,15 @@ func (l *loader) startBulk(ctx context.Context) *bulk {
 	b.roomBytes = min(queuedBytes, l.o.Bytes/4+1)
 	b.room = semaphore.NewWeighted(int64(b.roomBytes))
 	if !l.ordered { // The tokens of an ordered table are not hashes, and files often have its order already.
-		b.keys = l.groups.keys
+		for i, c := range l.stmt.columns {
+			if c.kind == "partition_key" {
+				b.keys = append(b.keys, i)
+			}
+		}
+		slices.SortFunc(b.keys, func(i, j int) int { return int(l.stmt.columns[i].position - l.stmt.columns[j].position) })
 	}
 	var create func() (sorter.File, error)
-	if !b.stream && !l.ordered && !l.series { // A series table prefers its points in the order of time.
+	if l.sortsOnDisk() {
 		create = func() (sorter.File, error) { return l.o.Spool.CreateOptional() }
 	}
 	b.sorter = sorter.New(l.o.account, create)
@@ -108,7 +105,7 @@ func (b *bulk) add(w *row) {
 	b.record = w.appendRecord(b.record[:0])
 	b.chunk = binary.LittleEndian.AppendUint64(b.chunk, b.sortKey(w))
 	b.chunk = append(binary.AppendUvarint(b.chunk, uint64(len(b.record))), b.record...)
-	if b.waiting.Add(1); len(b.chunk) >= min(chunkBytes, b.roomBytes) {
+	if b.sender.sorting.Add(1); len(b.chunk) >= min(chunkBytes, b.roomBytes) {
 		b.pass()
 	}
 }
@@ -141,14 +138,6 @@ func (b *bulk) pass() {
 
 func (b *bulk) weight(chunk []byte) int64 { return int64(min(cap(chunk), b.roomBytes)) }
 
-// sorting returns how many rows the sender has not got yet. b may be nil.
-func (b *bulk) sorting() int64 {
-	if b == nil {
-		return 0
-	}
-	return b.waiting.Load()
-}
-
 // close returns once the sender has got all rows.
 func (b *bulk) close() {
 	b.pass()
@@ -168,10 +157,9 @@ func (b *bulk) run(ctx context.Context) {
 			due = nil
 		}
 		if err := b.step(ctx, chunk, chunk == nil || !begun); err != nil {
-			b.sender.fail(fmt.Errorf("%w: %w. Some rows are neither loaded nor among the rejects: load the file again",
-				ErrStopped, err))
+			b.sender.fail(fmt.Errorf("%w: %w", ErrStopped, err))
 		}
-		if b.room.Release(b.weight(chunk)); b.stream && b.sorting() > 0 && due == nil {
+		if b.room.Release(b.weight(chunk)); b.stream && b.sender.sorting.Load() > 0 && due == nil {
 			due = time.After(streamPatience)
 		}
 	}
@@ -180,6 +168,9 @@ func (b *bulk) run(ctx context.Context) {
 // step adds the rows of a chunk to the sorter. It drains the sorter when that is full, and with flush at the end.
 func (b *bulk) step(ctx context.Context, chunk []byte, flush bool) (err error) {
 	defer budget.Recover(&err, "sorting rows")
+	if ctx.Err() != nil {
+		return nil
+	}
 	for len(chunk) > 0 && err == nil {
 		const keyBytes = 8
 		key, fields := binary.LittleEndian.Uint64(chunk), fieldReader{chunk, keyBytes}
@@ -201,7 +192,7 @@ func (b *bulk) drain(ctx context.Context) error {
 			b.submit(ctx)
 		}
 		b.batch, b.rows = append(b.batch, record...), b.rows+1
-		return nil
+		return ctx.Err()
 	})
 	b.submit(ctx)
 	return err
@@ -212,6 +203,6 @@ func (b *bulk) submit(ctx context.Context) {
 		records := slices.Clone(b.batch)
 		b.batch, b.rows = b.batch[:0], 0
 		b.sender.submit(ctx, decodeRecords(records, rows, b.sender.stmt.markers()))
-		b.waiting.Add(-int64(rows))
+		b.sender.sorting.Add(-int64(rows))
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +44,7 @@ func bulkFile(t *testing.T, s *server, keys int) Options {
 		lines = append(lines, fmt.Sprintf("%d,%d,%s", id, n, []string{"", `""`, "NULL", strings.Repeat("x", 150)}[random.IntN(4)]))
 	}
 	o := options(t, s, "")
-	o.Input, o.File, o.WriteNulls = nil, filepath.Join(t.TempDir(), "in.csv"), true
+	o.Input, o.File = nil, filepath.Join(t.TempDir(), "in.csv")
 	if err := os.WriteFile(o.File, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -145,23 +144,6 @@ func TestBatchesShrinkToTheServersLimit(t *testing.T) {
 	}
 }
 
-// finish loads the rows that a stopped load has not written: its rejects, and the rest of the file.
-func finish(t *testing.T, s *server, o Options, stopped Summary) {
-	t.Helper()
-	skip := stopped.Rows + stopped.Rejects
-	s.mu.Lock()
-	s.mu.fault = nil
-	s.mu.Unlock()
-	rejects := o
-	o.Spool, o.Rejects, o.Skip = nil, o.Rejects+".rest", skip
-	if rejects.File, rejects.Rejects = stopped.RejectsFile, o.Rejects; stopped.Rejects > 0 {
-		mustLoad(t, rejects, stopped.Rejects, 0)
-	}
-	if mustLoad(t, o, bulkRows-skip, 0); len(s.dump()) != bulkRows {
-		t.Errorf("the table has %d rows after %v", len(s.dump()), stopped)
-	}
-}
-
 func TestInterruptedBulkLoadResumes(t *testing.T) {
 	for _, at := range []int{1, 2, 4} {
 		s := newNodedb(t)
@@ -176,11 +158,15 @@ func TestInterruptedBulkLoadResumes(t *testing.T) {
 		o := bulkFile(t, s, 0)
 		sum, err := Run(ctx, o)
 		cancel()
-		read := regexp.MustCompile(`after row (\d+)`).FindStringSubmatch(fmt.Sprint(err))
-		if read == nil || read[1] != fmt.Sprint(sum.Rows+sum.Rejects) {
+		if !errors.Is(err, ErrStopped) || sum.Rejects > 0 {
 			t.Fatalf("%v: %v", sum, err)
 		}
-		finish(t, s, o, sum)
+		s.mu.Lock()
+		s.mu.fault, o.Resume = nil, true
+		s.mu.Unlock()
+		if mustLoad(t, o, bulkRows, 0); len(s.dump()) != bulkRows {
+			t.Errorf("the table has %d rows after %v", len(s.dump()), sum)
+		}
 	}
 }
 

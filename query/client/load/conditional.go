@@ -5,14 +5,26 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
+	"github.com/nodedb/nodedb/vnodes/types/jsontree"
 )
 
-// A row with a generated key is meant to be new. But the table may have that key: another client can insert a number
-// of its own, and a default such as current_date repeats. So these rows are written with IF NOT EXISTS.
+// Rows that are meant to be new are written with IF NOT EXISTS. They are those of a database, and those with a generated
+// key: another client can insert a number of its own, and a default such as current_date repeats.
 
-var errKeyTaken = wire.Errorf(wire.CodeInvalid, "the table already has a row with the primary key that was generated "+
-	"for this row: load the row again, or add the key's columns to the file")
+var (
+	errKeyExists = wire.Errorf(wire.CodeInvalid, "the table already has a row with this primary key; --overwrite replaces it")
+	errKeyTaken  = wire.Errorf(wire.CodeInvalid, "the table already has a row with the primary key that was generated "+
+		"for this row: load the row again, or add the key's columns to the file")
+)
+
+func (l *loader) generatesKeys() bool { return len(l.key.markers) > 0 || l.drawsKey }
+
+// keepsRows reports whether the table refuses the file's keys if it has them, as a database's does in COPY.
+func (l *loader) keepsRows() bool {
+	return l.strict && l.transactional && !l.o.Overwrite && !l.o.Create && !l.generatesKeys()
+}
 
 // keyMayExist reports whether a stored row can have a generated key. The points of a series table have no conditions.
 func (l *loader) keyMayExist() bool {
@@ -25,7 +37,7 @@ func (l *loader) keyMayExist() bool {
 
 // outcome returns nil if a response says that the table has the rows that a job has sent.
 func (s *statement) outcome(j *job, r *wire.Response) error {
-	if !s.conditional {
+	if s.exists == nil {
 		return r.Err()
 	}
 	res, err := r.Result(nil)
@@ -39,22 +51,32 @@ func (s *statement) outcome(j *job, r *wire.Response) error {
 	case len(stored) > 0 && string(stored[0][0]) == "\x01":
 		return nil
 	case j.repeated && len(stored) == 1 && len(j.part) == 1 && s.isStored(j.part[0], res.Columns, stored[0]):
-		return nil // An earlier attempt has written the row.
-	case j.repeated:
-		return wire.Errorf(wire.CodeInvalid, "the table has a row with the primary key that was generated for this row, "+
-			"perhaps from an attempt whose response was lost: look for the row before you load it again")
+		return nil // An earlier attempt or run has written the row.
 	}
-	return errKeyTaken
+	return s.exists
 }
 
-// isStored reports whether a stored row has the regular values of a row of the file.
+// isStored reports whether a stored row has the regular values of a row of the file, as their columns keep them.
 func (s *statement) isStored(w *row, columns []wire.Column, stored [][]byte) bool {
 	for marker, c := range s.columns {
+		if c.kind != "regular" || w.null[marker] != w.unset[marker] { // The file lacks the value.
+			continue
+		}
 		at := slices.IndexFunc(columns, func(o wire.Column) bool { return o.Name == c.name })
-		given := c.kind == "regular" && (!w.unset[marker] || w.null[marker])
-		if given && (at < 0 || s.types[marker].Compare(w.values[marker], stored[at]) != 0) {
+		declared := schema.Column{Type: s.types[marker].DeclaredAs(c.sqlType), SQLType: c.sqlType}
+		value, err := declared.Fit(w.values[marker])
+		if at < 0 || err != nil || !equal(&declared, value, stored[at]) {
 			return false
 		}
 	}
 	return true
+}
+
+func equal(c *schema.Column, a, b []byte) bool {
+	if c.SQLType != "jsonb" || a == nil || b == nil {
+		return c.Type.Compare(a, b) == 0
+	}
+	x, errA := jsontree.Parse(string(a))
+	y, errB := jsontree.Parse(string(b))
+	return errA == nil && errB == nil && jsontree.Compare(x, y) == 0
 }

@@ -14,7 +14,6 @@ type converter struct {
 	layout   *layout
 	readings []formats.Reading // by marker
 	derive   func(record []string) ([]string, error)
-	counter  int    // the marker of the row's number, or 0
 	room     []byte // for values, which share an allocation with their neighbours; never used twice
 
 	reports []func(*formats.File) // of the present record
@@ -23,15 +22,14 @@ type converter struct {
 func (s *converter) newConverter() convertFunc {
 	own := *s
 	own.readings = slices.Clone(s.readings)
-	return func(c *converted, number int64) {
-		c.row, c.bad = own.rowOf(&c.record, number)
+	return func(c *converted) {
+		c.row, c.bad = own.rowOf(&c.record)
 		c.reports, own.reports = own.reports, nil
 	}
 }
 
-func (s *converter) rowOf(rec *formats.Record, number int64) (*row, *reject) {
-	w := newRow(number, rec.Line, rec.Raw, len(s.layout.columns))
-	w.count(s.counter)
+func (s *converter) rowOf(rec *formats.Record) (*row, *Reject) {
+	w := newRow(rec.Line, rec.Raw, len(s.layout.columns))
 	if rec.Bad != "" {
 		return nil, w.reject("", "", rec.Bad)
 	}
@@ -82,7 +80,7 @@ var roomBytes = sizes.Vary("load.roomBytes", 4096, leastRoom)
 const leastRoom = 64
 
 // field converts a field of a record. A workbook's own numbers have a decimal point, whatever its texts have.
-func (s *converter) field(w *row, marker int, rec *formats.Record, i int) *reject {
+func (s *converter) field(w *row, marker int, rec *formats.Record, i int) *Reject {
 	if r := &s.readings[marker]; rec.IsTyped(i) && r.Decimal != '.' {
 		decided := r.Decimal
 		r.Decimal = '.'
@@ -92,7 +90,7 @@ func (s *converter) field(w *row, marker int, rec *formats.Record, i int) *rejec
 }
 
 // cell converts one field.
-func (s *converter) cell(w *row, marker int, text string, quoted bool) *reject {
+func (s *converter) cell(w *row, marker int, text string, quoted bool) *Reject {
 	if cap(s.room) < leastRoom {
 		s.room = make([]byte, 0, roomBytes)
 	}

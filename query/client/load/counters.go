@@ -2,11 +2,14 @@ package load
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
+	"time"
 
+	"github.com/nodedb/nodedb/gossip/clock"
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
+	"github.com/nodedb/nodedb/query/wire"
 )
 
 // A counter can only be incremented. The loader reads each row, and adds the difference to the file's value, so that a
@@ -14,31 +17,31 @@ import (
 
 const countersNote = "the counters are set to the file's values, and not incremented by them"
 
+// incrementTimeout is waited for before a load is resumed, because its last increments may still be applied.
+var incrementTimeout = 5 * time.Second
+
 // checkCounters refuses the loads that can't set a table's counters.
-func (l *loader) checkCounters() error {
+func (l *loader) checkCounters(ctx context.Context) error {
 	switch {
 	case !l.counters:
 	case l.o.lent:
 		return fmt.Errorf("%w %s: counters can be loaded only with the nodedb load command", ErrTable, l.name)
 	case l.o.TTL > 0:
 		return fmt.Errorf("%w: counters cannot have a TTL", ErrOptions)
+	case l.o.Resume && l.journal == nil:
+		return clock.Sleep(ctx, incrementTimeout)
 	}
 	return nil
 }
 
 // setCounters never repeats an increment whose outcome is unknown, because that increment may still arrive.
-func (a *apart) setCounters(ctx context.Context, want *cells.Row) error {
-	have, err := a.reader.Again(ctx, want)
-	if err != nil {
-		return err
+func (a *apart) setCounters(ctx context.Context, want, have *cells.Row, nulls []int) error {
+	if have != nil && slices.ContainsFunc(have.Cells, func(c cells.Cell) bool { return slices.Contains(nulls, c.Column) }) {
+		return wire.Errorf(wire.CodeInvalid, "a counter that has a value cannot become null: write 0, or pass --skip-nulls")
 	}
 	c := a.writer.Change(want, have, 0)
 	if len(c.Statements) == 0 {
 		return nil
 	}
-	err = a.s.Write(ctx, &session.Write{Statements: c.Statements, Counter: true})
-	if errors.Is(err, session.ErrUnknown) {
-		return fmt.Errorf("%w; load the row again to set its counters", err)
-	}
-	return err
+	return a.s.Write(ctx, &session.Write{Statements: c.Statements, Counter: true})
 }

@@ -221,7 +221,7 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		p.Columns = append(p.Columns, c.name+" "+name)
 	}
 	for len(p.Rows)+len(p.Rejects) < previewRows {
-		w, bad, err := l.source.next()
+		w, bad, err := l.next()
 		switch {
 		case err == io.EOF:
 			l.result.Preview = p
@@ -229,7 +229,7 @@ func (l *loader) preview(f *formats.File, made *design) error {
 		case err != nil:
 			return explain(err)
 		case bad != nil:
-			p.Rejects = append(p.Rejects, fmt.Sprintf("line %d: %s", bad.line, bad.because()))
+			p.Rejects = append(p.Rejects, fmt.Sprintf("line %d: %s", bad.Line, bad.because()))
 			continue
 		}
 		texts := make([]string, len(l.stmt.columns))

@@ -39,14 +39,6 @@ func (l *loader) checkDatabase(ctx context.Context, conn Conn) error {
 	return nil
 }
 
-// noteUpserts tells the user if the load may replace rows, which an INSERT in a database never does.
-func (l *loader) noteUpserts() {
-	if l.o.Database != "" && l.o.Database != dbname.Default && !l.o.Create && len(l.key.markers) == 0 {
-		l.result.Notes = append(l.result.Notes, "a row whose primary key is already in the table updates that row; "+
-			`the shell's \copy refuses such a file instead`)
-	}
-}
-
 // postgresNames has PostgreSQL's names of the types that CQL calls otherwise.
 var postgresNames = map[types.Kind]string{
 	types.Int: "integer", types.Float: "real", types.Double: "double precision", types.Decimal: "numeric", types.Blob: "bytea",

@@ -2,8 +2,8 @@ package load
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,7 +13,6 @@ import (
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
 	"github.com/nodedb/nodedb/query/formats"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -96,25 +95,15 @@ func (l *loader) hasField(matches func(name string) bool) bool {
 	case l.file.Format != formats.NDJSON:
 		return len(l.file.Names) == 0 || slices.ContainsFunc(l.file.Names, matches)
 	}
-	for objects, err := l.file.SampleObjects(); err == nil; { // the source reports any error but the sample's end
-		var raw []byte
-		var members map[string]json.RawMessage
-		if raw, _, _, err = objects.Next(); err == nil && json.Unmarshal(raw, &members) == nil {
-			for name := range members {
-				if matches(name) {
-					return true
-				}
-			}
-		}
-	}
-	return false
+	objects, err := l.file.SampleObjects()
+	return err == nil && anyMember(objects, matches)
 }
 
-// awaitKey keeps a row until a window of rows can get their keys with one request.
+// awaitKey keeps a row until a window of rows can get their keys and other defaults with one request.
 func (l *loader) awaitKey(ctx context.Context, w *row) {
 	for _, marker := range l.key.markers {
-		if !w.unset[marker] { // an earlier row may have been given that value
-			l.sender.rejectAll([]*row{w}, fmt.Errorf("the row has the primary key column %s, but the first rows do not: "+
+		if w.null[marker] = false; !w.unset[marker] { // an earlier row may have been given that value
+			l.refuse(w, fmt.Errorf("the row has the primary key column %s, but the first rows do not: "+
 				"load the rows that have it separately", l.stmt.columns[marker].name))
 			return
 		}
@@ -125,27 +114,53 @@ func (l *loader) awaitKey(ctx context.Context, w *row) {
 	}
 }
 
-// giveKeys completes the waiting rows and passes them on. If it gets no keys, it rejects the rows and ends the load.
+// giveKeys completes the waiting rows and passes them on. The journal has each key before a node gets its row.
 func (l *loader) giveKeys(ctx context.Context) {
 	rows := l.key.waiting
 	l.key.waiting, l.key.bytes = nil, 0
-	err := l.generate(ctx, rows, l.key.markers...)
-	if err == nil {
-		err = l.fillOptional(ctx, rows)
+	err := l.generateKeys(ctx, rows)
+	for _, marker := range l.optional {
+		lacking := slices.DeleteFunc(slices.Clone(rows), func(w *row) bool { return !w.unset[marker] || w.null[marker] })
+		err = cmp.Or(err, l.generate(ctx, lacking, marker))
+		for _, w := range lacking {
+			w.null[marker] = true
+		}
 	}
 	if err != nil {
-		err = fmt.Errorf("generating the values that the file lacks: %w", err)
-		l.sender.fail(fmt.Errorf("%w: %w", ErrStopped, err))
-		l.sender.rejectAll(rows, err)
+		l.sender.fail(fmt.Errorf("%w: generating the values that the file lacks: %w", ErrStopped, err))
 		return
 	}
 	for _, w := range rows {
-		if hash := l.o.keys.hash(w, l.stmt); l.o.keys.insert(hash) {
-			l.write(ctx, w, hash)
-		} else {
-			l.sender.rejectAll([]*row{w}, errRepeatedDefault)
+		d := l.stmt.digest(w)
+		if l.generatesKeys() {
+			l.compare(w, d)
+		}
+		l.write(ctx, w, d)
+	}
+}
+
+// generateKeys gives rows the keys that they had in an earlier run, or new ones.
+func (l *loader) generateKeys(ctx context.Context, rows []*row) error {
+	var lacking []*row
+	for _, w := range rows {
+		key := l.journal.Keys[l.before+w.number]
+		for i, value := range key {
+			w.set(l.key.markers[i], value)
+		}
+		if len(key) < len(l.key.markers) {
+			lacking = append(lacking, w)
 		}
 	}
+	if err := l.generate(ctx, lacking, l.key.markers...); err != nil || lacking == nil {
+		return err
+	}
+	keys := map[int64][][]byte{}
+	for _, w := range lacking {
+		for _, marker := range l.key.markers {
+			keys[l.before+w.number] = append(keys[l.before+w.number], w.values[marker])
+		}
+	}
+	return l.journal.record(progress{Keys: keys})
 }
 
 // generate sets some markers of the rows to their columns' defaults.
@@ -200,11 +215,7 @@ func (l *loader) queryKeys(ctx context.Context, query string) ([][][]byte, error
 		}
 		l.key.conn = on.conn
 	}
-	res, err := l.key.conn.Query(ctx, query, &wire.Params{Consistency: l.o.Consistency})
-	if err != nil {
-		return nil, err
-	}
-	return res.All()
+	return queryRows(ctx, l.key.conn, l.o.Consistency, query)
 }
 
 // sequences reports whether the load takes numbers from a sequence, and whether it gives such a column its own.

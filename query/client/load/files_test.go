@@ -271,7 +271,7 @@ func TestOverwrittenAndRounded(t *testing.T) {
 	sum := mustLoad(t, options(t, s, file), 3, 0)
 	notes := strings.Join(sum.Notes, "\n")
 	for _, want := range []string{"at: 1 value lost", "d: 2 values lost", "16777217 (line 3) is stored as", "l: 1 value",
-		"1 row overwrote an earlier row with the same primary key; the first is line 3", "to keep all rows"} {
+		"1 row overwrote other values with the same primary key: first, line 3 replaced line 2", "To keep all rows"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no %q in\n%s", want, notes)
 		}
@@ -290,22 +290,17 @@ func TestNaNIsNotRounded(t *testing.T) {
 	}
 }
 
-// A key set that may not grow still finds repeats, reports none that aren't, and says that it checked only some.
-func TestKeySetIsBounded(t *testing.T) {
-	account := (&budget.Pool{Request: 1 << 20, Total: 1 << 20}).Open()
-	keys := newKeySet(account)
-	stmt := &statement{columns: []column{{name: "k", kind: "partition_key"}}, types: []*types.Type{types.IntType}}
-	const rows = 100_000
-	for i := range int32(2 * rows) {
-		w := newRow(0, 0, "", 1)
-		w.set(0, types.AppendInt32(nil, i%rows))
-		if keys.add(w, stmt) && i < rows {
-			t.Fatalf("key %d is new", i)
-		}
+// With little memory, a key set finds every conflict, and nothing else.
+func TestKeySetIsExactInBoundedMemory(t *testing.T) {
+	keys := keySet{account: (&budget.Pool{Request: 1 << 18, Total: 1 << 18}).Open()}
+	defer keys.close()
+	const rows, odd = 50_000, 0x9e3779b97f4a7c15
+	for line := range uint64(2 * rows) {
+		keys.add(line%rows*odd, line/(2*rows-3), 0, int64(line))
 	}
-	repeats, notes := keys.report()
-	if repeats < rows/20 || len(notes) != 3 || account.Held() > account.Limit()/8 {
-		t.Errorf("%d repeats, %d bytes, %q", repeats, account.Held(), notes)
+	count, first, earlier, err := keys.conflicts()
+	if count != 3 || first != 2*rows-3 || earlier != rows-3 || err != nil || keys.size < rows*entryBytes {
+		t.Errorf("%d conflicts, the first of lines %d and %d; %d bytes on disk: %v", count, earlier, first, keys.size, err)
 	}
 }
 

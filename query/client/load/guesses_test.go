@@ -48,7 +48,7 @@ func readValues(t *testing.T, text string, of *types.Type, pipe bool) (values []
 		case err != nil:
 			return values, err
 		case bad != nil:
-			rejected = fmt.Errorf("line %d: %s", bad.line, bad.reason)
+			rejected = fmt.Errorf("line %d: %s", bad.Line, bad.Reason)
 		case of.IsText() && !w.unset[1]:
 			values = append(values, string(w.values[1]))
 		default:

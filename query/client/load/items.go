@@ -20,7 +20,6 @@ import (
 type itemSource struct {
 	jsonSource
 	layout schema.ItemLayout
-	number int64
 }
 
 // useItems makes the source that of the format dynamodb, if that is the load's. It notes what another format cannot
@@ -58,13 +57,12 @@ func (s *itemSource) use([]*types.Type) (err error) {
 	return err
 }
 
-func (s *itemSource) next() (*row, *reject, error) {
+func (s *itemSource) next() (*row, *Reject, error) {
 	raw, line, bad, err := s.objects.Next()
 	if err != nil {
 		return nil, nil, err
 	}
-	s.number++
-	w := newRow(s.number, line, formats.OneLine(raw), len(s.columns))
+	w := newRow(line, formats.OneLine(raw), len(s.columns))
 	if bad != "" {
 		return nil, w.reject("", "", bad), nil
 	}

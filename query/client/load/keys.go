@@ -1,8 +1,10 @@
 package load
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
@@ -14,136 +16,155 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-const (
-	maxKeySlots = 8 << 20 // 64 MiB, for 6,291,456 keys
-	slotBytes   = 8
-)
-
-var (
-	firstKeyBits  = sizes.Vary("load.firstKeyBits", 10, 2)
-	firstKeySlots = 1 << firstKeyBits
-)
-
-// keySet finds rows whose primary key, as the table stores it, an earlier row has.
-//
-// It keeps a 64-bit hash of each key. When the slots are full and may not grow, it drops half of the hash space, and
-// follows only the other half from then on. So memory is bounded, every repeat that it reports is real (but for a hash
-// collision), and repeats that are common anywhere in a large file are still found.
-type keySet struct {
-	account *budget.Account
-	most    int      // slots
-	slots   []uint64 // open addressing; 0 is a free slot
-	used    int
-	shift   uint // only hashes whose top shift bits are zero are followed
-	scratch []byte
-	last    uint64 // the hash of the last row
-
-	repeats int64
-	first   string // describes the first row that repeated a key
+// digest has the hashes of a row's parts, as the table stores them. They don't depend on the order of the columns.
+type digest struct {
+	partition, key, statics, values uint64
+	hasStatics                      bool // the file has static columns
 }
 
-func newKeySet(account *budget.Account) *keySet {
-	most := min(maxKeySlots, account.Limit()/8/slotBytes)
-	return &keySet{account: account, most: int(most), slots: make([]uint64, firstKeySlots)}
-}
-
-// add records the key of a row, and reports whether an earlier row had it.
-func (k *keySet) add(w *row, stmt *statement) bool {
-	if k.last = k.hash(w, stmt); k.insert(k.last) {
-		return false
-	}
-	if k.repeats++; k.repeats == 1 {
-		k.first = describeKey(w, stmt)
-	}
-	return true
-}
-
-// hash does not depend on the order of the columns, which may differ between the files of one load.
-func (k *keySet) hash(w *row, stmt *statement) (sum uint64) {
-	for i, c := range stmt.columns {
-		if !c.isKey() || w.unset[i] {
+func (s *statement) digest(w *row) (d digest) {
+	for i := range s.columns {
+		c, value := &s.columns[i], w.values[i]
+		if d.hasStatics = d.hasStatics || c.kind == "static"; w.unset[i] || w.null[i] {
 			continue
 		}
-		b := append(k.scratch[:0], c.kind[0], byte(c.position))
-		k.scratch = append(b, w.values[i]...)
 		if c.isClustering() { // compared by value: the decimals 1.5 and 1.50 are one key
-			if key, err := stmt.types[i].AppendKey(k.scratch[:2], w.values[i], false); err == nil {
-				k.scratch = key
+			if key, err := s.types[i].AppendKey(s.scratch[:0], value, false); err == nil {
+				value, s.scratch = key, key
 			}
 		}
-		sum += xxhash.Sum64(k.scratch)
-	}
-	return max(sum, 1)
-}
-
-func (k *keySet) follows(hash uint64) bool { return hash>>(64-k.shift) == 0 }
-
-// insert returns false if the hash is there already.
-func (k *keySet) insert(hash uint64) bool {
-	for 4*k.used >= 3*len(k.slots) {
-		k.makeRoom()
-	}
-	return !k.follows(hash) || k.place(hash)
-}
-
-func (k *keySet) place(hash uint64) bool {
-	mask := uint64(len(k.slots) - 1)
-	for i := hash & mask; ; i = (i + 1) & mask {
-		switch k.slots[i] {
-		case hash:
-			return false
-		case 0:
-			k.slots[i] = hash
-			k.used++
-			return true
+		hash := xxhash.Sum64(value) * (xxhash.Sum64String(c.name) | 1)
+		switch {
+		case c.kind == "regular":
+			d.values += hash
+		case c.kind == "static":
+			d.statics += hash
+		case c.kind == "partition_key":
+			d.partition += hash
+			fallthrough
+		case c.isKey():
+			d.key += hash
 		}
 	}
+	return d
 }
 
-// makeRoom doubles the slots, or else halves the hashes that are followed.
-func (k *keySet) makeRoom() {
-	old, size := k.slots, len(k.slots)
-	if 2*size <= k.most && k.account.Charge(int64(size)*slotBytes) == nil {
-		size *= 2
-	} else {
-		k.shift++
+// A keySet has keyBuckets by the top byte of a key's hash. An entry is | key u64 | values u64 | place u64 |, and a place
+// is the index of a file above the lineBits of a line.
+const keyBuckets, entryBytes, lineBits = 256, 24, 40
+
+var (
+	blockEntries = sizes.Vary("load.blockEntries", 2048, 1)  // of a bucket, in memory; 12 MiB for all
+	comparedKeys = sizes.Vary("load.comparedKeys", 1<<20, 4) // in memory at a time
+	filterWords  = sizes.Vary("load.filterWords", 1<<20, 1)  // 8 MiB
+)
+
+// keySet finds the lines that replace another line's values, in bounded memory. Full blocks go to a temporary file.
+type keySet struct {
+	account *budget.Account
+	spool   formats.Spool
+	filter  []uint64 // a Bloom filter
+
+	tails  [keyBuckets][]byte
+	blocks [keyBuckets][]int64 // offsets in file
+	file   formats.SpoolFile
+	size   int64
+	err    error
+}
+
+// fit lowers a count of things, so that they take at most a sixteenth of the request's memory.
+func (k *keySet) fit(count int, bytesEach int64) int {
+	return int(max(1, min(int64(count), k.account.Limit()/16/bytesEach)))
+}
+
+// isFirst records a key. It returns false if the key may have been recorded before.
+func (k *keySet) isFirst(key uint64) bool {
+	if k.filter == nil {
+		k.filter = make([]uint64, k.fit(filterWords, 8))
 	}
-	k.slots, k.used = make([]uint64, size), 0
-	for _, hash := range old {
-		if hash != 0 && k.follows(hash) {
-			k.place(hash)
+	word, bits := &k.filter[key>>24%uint64(len(k.filter))], uint64(1)<<(key>>12&63)|1<<(key>>18&63)
+	first := *word&bits != bits
+	*word |= bits
+	return first
+}
+
+func (k *keySet) blockBytes() int { return entryBytes * k.fit(blockEntries, entryBytes*keyBuckets) }
+
+func (k *keySet) add(key, values uint64, file int, line int64) {
+	tail, le := &k.tails[key>>56], binary.LittleEndian
+	*tail = le.AppendUint64(le.AppendUint64(le.AppendUint64(*tail, key), values), uint64(file)<<lineBits|uint64(line))
+	if len(*tail) < k.blockBytes() {
+		return
+	}
+	if k.file == nil && k.err == nil {
+		k.file, k.err = k.spool.CreateOptional()
+	}
+	if k.err == nil {
+		_, k.err = k.file.Write(*tail)
+		k.blocks[key>>56] = append(k.blocks[key>>56], k.size)
+	}
+	*tail, k.size = (*tail)[:0], k.size+int64(len(*tail))
+}
+
+// conflicts counts the lines that differ from the last line with their key. It returns the first of them and that line.
+func (k *keySet) conflicts() (count int64, first, earlier uint64, err error) {
+	first, le := math.MaxUint64, binary.LittleEndian
+	last, block := map[uint64][2]uint64{}, make([]byte, k.blockBytes())
+	for bucket, offsets := range k.blocks {
+		passes := uint64(1 + len(offsets)*len(block)/entryBytes/k.fit(comparedKeys, 2*entryBytes))
+		for pass := range passes {
+			clear(last)
+			for i := 0; i <= len(offsets) && k.err == nil; i++ {
+				entries := k.tails[bucket]
+				if i < len(offsets) {
+					_, k.err = k.file.ReadAt(block, offsets[i])
+					entries = block
+				}
+				for e := range slices.Chunk(entries, entryBytes) {
+					key, values, place := le.Uint64(e), le.Uint64(e[8:]), le.Uint64(e[16:])
+					if key>>16%passes != pass {
+						continue
+					}
+					if old, ok := last[key]; ok && old[0] != values {
+						if count++; place < first {
+							first, earlier = place, old[1]
+						}
+					}
+					last[key] = [2]uint64{values, place}
+				}
+			}
 		}
 	}
+	if k.err != nil {
+		err = fmt.Errorf("the temporary file for finding repeated keys: %w; make room in TMPDIR, or pass --overwrite", k.err)
+	}
+	return count, first, earlier, err
+}
+
+// report adds the conflicts to the summary of a complete load.
+func (k *keySet) report(s *Summary, files []string) error {
+	count, first, earlier, err := k.conflicts()
+	if err != nil {
+		return fmt.Errorf("the rows are loaded, but may have overwritten each other: %w", err)
+	}
+	line := func(place uint64) string {
+		if len(files) > 1 {
+			return fmt.Sprintf("line %d of %s", place%(1<<lineBits), files[place>>lineBits])
+		}
+		return fmt.Sprint("line ", place)
+	}
+	if s.Overwritten = count; count > 0 {
+		s.Notes = append(s.Notes, fmt.Sprintf("%s overwrote other values with the same primary key: first, %s replaced %s. If "+
+			"that is meant, pass --overwrite. To keep all rows, load them into a table with more key columns, or let --create number them",
+			formats.Counted(count, "row"), line(first), line(earlier)))
+	}
+	return nil
 }
 
 func (k *keySet) close() {
-	k.account.Release(int64(len(k.slots)-firstKeySlots) * slotBytes)
-	k.slots = nil
-}
-
-// report returns the repeats since the last report, and what to tell the user.
-func (k *keySet) report() (repeats int64, notes []string) {
-	if k.repeats > 0 {
-		notes = append(notes, fmt.Sprintf("%s overwrote an earlier row with the same primary key; the first is %s",
-			formats.Counted(k.repeats, "row"), k.first),
-			"to keep all rows, load them into a table with more key columns, or let --create number them")
+	if k.file != nil {
+		_ = k.file.Close() // Nothing in it is needed any more.
 	}
-	if k.shift > 0 {
-		notes = append(notes, fmt.Sprintf("there are too many keys to compare all: 1 in %d was checked for repeats, "+
-			"so more rows may have overwritten each other", 1<<k.shift))
-	}
-	repeats, k.repeats = k.repeats, 0
-	return repeats, notes
-}
-
-func describeKey(w *row, stmt *statement) string {
-	var parts []string
-	for i, c := range stmt.columns {
-		if c.isKey() && !w.unset[i] {
-			parts = append(parts, fmt.Sprintf("%s = %.60s", c.name, stmt.types[i].AppendLiteral(nil, w.values[i])))
-		}
-	}
-	return fmt.Sprintf("line %d (%s)", w.line, strings.Join(parts, ", "))
 }
 
 // checkKey reads the file once more, and refuses the key of a new table if two rows would be stored under one key.
@@ -159,26 +180,28 @@ func (l *loader) checkKey(f *formats.File, d *design) error {
 		return err
 	}
 	stmt := &statement{columns: columns, types: d.typesOf(columns)}
-	if err := source.use(stmt.types); err != nil {
-		return err
-	}
-	keys := newKeySet(l.o.account)
+	keys := keySet{account: l.o.account, spool: l.o.Spool}
 	defer keys.close()
-	for {
-		w, bad, err := source.next()
-		switch {
-		case err == io.EOF:
-			return nil
-		case err != nil:
-			return err
-		case bad != nil && bad.reason == finerKey:
-			return fmt.Errorf("line %d, column %s: %s", bad.line, bad.column, finerKey)
-		case bad == nil && keys.add(w, stmt):
-			return fmt.Errorf("the row in %s has the same primary key as an earlier row once stored, and would "+
-				"overwrite that row: add a column to --key (%s), or omit --key to number the rows%s",
-				keys.first, strings.Join(d.key, ", "), among(d.otherCandidates()))
+	err = source.use(stmt.types)
+	for number := uint64(0); err == nil; number++ {
+		w, bad, readErr := source.next()
+		if err = readErr; bad != nil && bad.Reason == finerKey {
+			return fmt.Errorf("line %d, column %s: %s", bad.Line, bad.Column, finerKey)
+		}
+		if w != nil && !l.o.Overwrite {
+			keys.add(stmt.digest(w).key, number, 0, w.line)
 		}
 	}
+	if err != io.EOF {
+		return err
+	}
+	count, first, earlier, err := keys.conflicts()
+	if err != nil || count == 0 {
+		return err
+	}
+	return fmt.Errorf("the row in line %d has the same primary key as an earlier row (line %d) once stored, and would "+
+		"overwrite that row: add a column to --key (%s), pass --overwrite, or omit --key to number the rows%s",
+		first, earlier, strings.Join(d.key, ", "), among(d.otherCandidates()))
 }
 
 // finerKey is the reason for rejecting a row for which mergesRows holds.

@@ -1,5 +1,5 @@
 // Package load brings files into a table over the CQL binary protocol, pipelined, with every row accounted for: written, or in the rejects file with
-// its reason. What the files mean is told by query/formats. It may import vnodes/types, query/client/cells, query/client/session, query/formats and query/wire. Start reading at Run.
+// its reason. What the files mean is told by query/formats. It may import vnodes/types, query/client/cells, query/client/session, query/formats and query/wire. Start reading at RunFiles.
 package load
 
 import (
@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/formats"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
@@ -91,9 +90,10 @@ type Options struct {
 	SkipUnknown bool
 	// Null is text that means null. In quotes it is an ordinary text for columns of text. An empty field is null, too, for columns that are
 	// not text. nil: an empty field is null everywhere, unless it is in quotes, and so are NA and the like.
-	Null *string
-	// WriteNulls has a null clear the value of a row that exists.
-	WriteNulls bool
+	Null      *string
+	SkipNulls bool // a null leaves the stored value
+	Overwrite bool // a line may replace an earlier line with its key, and a row of a database
+	Resume    bool // complete a load that has stopped
 	// Derive adds columns to CSV and TSV. It is called once with the names of the fields and gives the names it adds (which replace fields of
 	// these names) and a function that gives their values for a record. An error rejects the row. The record is reused.
 	Derive func(header []string) (names []string, values func(record []string) ([]string, error))
@@ -121,9 +121,9 @@ type Options struct {
 	Progress    io.Writer                                                                  // gets a progress bar, if it is a tty.Writer on a terminal
 	Now         func() time.Time                                                           // default time.Now; for write timestamps
 
-	account *budget.Account // of the request; nil: no limit
-	stdin   io.Reader       // for the file -
-	keys    *keySet         // shared by the files of one load; nil: Run has its own
+	account *budget.Account      // of the request; nil: no limit
+	stdin   io.Reader            // for the file -
+	like    *formats.Conventions // of the file whose rejects are loaded
 }
 
 // Conn is one connection to one node, as *wire.Client is.
@@ -140,9 +140,10 @@ var _ Conn = (*wire.Client)(nil)
 // Summary of a load. Rows + Rejects + Skipped is every record that was read, apart from the header and Options.Skip.
 type Summary struct {
 	Table       string   `json:"table"`
-	Rows        int64    `json:"rows"` // acknowledged
+	Rows        int64    `json:"rows"`              // acknowledged
+	Resumed     int64    `json:"resumed,omitempty"` // of these, the rows that were not sent again
 	Rejects     int64    `json:"rejects"`
-	Overwritten int64    `json:"overwritten"`            // rows that have the primary key of an earlier row of this load
+	Overwritten int64    `json:"overwritten"`            // rows that replaced other values of this load, without Overwrite
 	Rounded     int64    `json:"rounded"`                // values that are stored with less precision than the file has
 	RejectsFile string   `json:"rejects_file,omitempty"` // "" without rejects
 	Seconds     float64  `json:"seconds"`
@@ -164,6 +165,9 @@ type Summary struct {
 func (s Summary) String() string {
 	line := fmt.Sprintf("%s: %d rows, %d rejects, %.1f s, %.0f rows/s",
 		cmp.Or(s.FullName, s.Table), s.Rows, s.Rejects, s.Seconds, s.RowsPerSec)
+	if s.Resumed > 0 {
+		line += "; " + formats.Counted(s.Resumed, "row") + " had been loaded before"
+	}
 	if s.Overwritten > 0 {
 		line += "; " + formats.Counted(s.Overwritten, "row") + " overwritten"
 	}
@@ -187,50 +191,19 @@ func (s Summary) String() string {
 	return line
 }
 
-// Run loads a file into a table. Every row that was read is acknowledged by the cluster at the consistency level, or in the rejects file with
-// its reason. It ends early, with an error and the summary so far, when the input cannot be read, the cluster cannot be reached for as long as
-// the attempts last, or ctx ends; the rows that were read and not acknowledged are then among the rejects.
-//
-// A repeated row wins over the earlier one: each row is written with a timestamp of its own, in the order of the file, and a retry keeps it.
-func Run(ctx context.Context, o Options) (_ Summary, err error) {
-	defer budget.Recover(&err, "loading a file")
-	o.account, o.stdin = budget.From(ctx), formats.Interruptible(ctx, os.Stdin)
-	if o.keys == nil {
-		o.keys = newKeySet(o.account)
-		defer o.keys.close()
+// open checks the options and opens the input.
+func (l *loader) open() (err error) {
+	if l.name, err = l.o.complete(); err != nil {
+		return err
 	}
-	l, err := begin(&o)
+	l.keyspace, l.table, l.started = l.name.Keyspace(), l.name.Name, time.Now()
+	if err = l.useOrigin(); err == nil {
+		l.in, err = l.o.open()
+	}
 	if err != nil {
-		return Summary{Table: o.Table}, err
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	defer l.in.Close()
-	err = l.run(ctx)
-	if l.sender != nil && l.number > 0 { // a load that failed may have written rows too
-		if _, given := l.sequences(); given {
-			if err := l.advanceSequences(ctx); err != nil {
-				l.result.Notes = append(l.result.Notes, cells.SequencesBehind(l.keyspace, l.table, err))
-			}
-		}
-		if err != nil && (len(l.key.markers) > 0 || l.drawsKey) && l.summary().Rows > 0 {
-			err = fmt.Errorf("%w. The rows that were loaded have generated keys: delete them before you load the "+
-				"file again, or the table will have them twice", err)
-		}
-	}
-	l.report()
-	return l.summary(), err
-}
-
-// begin checks the options and opens the input.
-func begin(o *Options) (*loader, error) {
-	name, err := o.complete()
-	if err != nil {
-		return nil, err
-	}
-	in, err := o.open()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInput, err)
-	}
-	return &loader{o: *o, in: in, name: name, keyspace: name.Keyspace(), table: name.Name, started: time.Now()}, nil
+	return nil
 }
 
 // complete fills defaults in and checks the rest.
@@ -247,42 +220,27 @@ func (o *Options) complete() (name dbname.Table, err error) {
 	if len(o.Key) > 0 && !o.Create {
 		return name, fmt.Errorf("%w: --key requires --create", ErrOptions)
 	}
-	if o.Name == "" {
-		o.Name = o.File
-	}
+	o.Name = cmp.Or(o.Name, o.File)
 	if len(o.Hosts) == 0 {
 		o.Hosts = []string{"127.0.0.1"}
 	}
 	if err := o.completeFormat(); err != nil {
 		return name, err
 	}
-	for _, d := range []struct {
-		value *int
-		def   int
-	}{{&o.InFlight, DefaultInFlight}, {&o.Bytes, DefaultBytes}, {&o.Attempts, DefaultAttempts}, {&o.BatchRows, DefaultBatchRows}} {
-		if *d.value <= 0 {
-			*d.value = d.def
-		}
-	}
-	o.Bytes = int(min(int64(o.Bytes), o.account.Limit()/8))
-	if o.Consistency == 0 {
-		o.Consistency = localQuorum
-	}
+	o.InFlight, o.Attempts = cmp.Or(o.InFlight, DefaultInFlight), cmp.Or(o.Attempts, DefaultAttempts)
+	o.BatchRows, o.Consistency = cmp.Or(o.BatchRows, DefaultBatchRows), cmp.Or(o.Consistency, localQuorum)
+	o.Bytes = int(min(int64(cmp.Or(o.Bytes, DefaultBytes)), o.account.Limit()/8))
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	o.Connect.Direct = true // a driver's times around 1970 are taken for milliseconds
-	if o.Connect.Timeout == 0 {
-		o.Connect.Timeout = DefaultTimeout
-	}
+	o.Connect.Timeout = cmp.Or(o.Connect.Timeout, DefaultTimeout)
 	if o.lent = o.Dial != nil; !o.lent {
 		o.Dial = func(ctx context.Context, addr string, c wire.ClientOptions) (Conn, error) {
 			return wire.Dial(ctx, addr, c)
 		}
 	}
-	if o.Rejects == "" {
-		o.Rejects = rejectsPath(o.Name)
-	}
+	o.Rejects = cmp.Or(o.Rejects, rejectsPath(o.Name))
 	if o.Rejects == o.File {
 		return name, fmt.Errorf("%w: the rejects file would overwrite %s", ErrOptions, o.File)
 	}
@@ -325,7 +283,7 @@ func (o *Options) open() (*formats.Input, error) {
 	case o.File == "-":
 		return formats.OpenReader("standard input", o.stdin)
 	}
-	if info, err := os.Stat(o.File); err == nil && o.Create && !info.Mode().IsRegular() { // a named pipe
+	if o.Create && !isRegular(o.File) { // a named pipe
 		f, err := os.Open(o.File)
 		if err != nil {
 			return nil, err

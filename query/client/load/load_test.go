@@ -134,7 +134,7 @@ func TestStaleRejects(t *testing.T) {
 	mustLoad(t, o, 0, 1)
 	o.Input = strings.NewReader("origin,day,dep,carrier\nEWR,2013-01-01,1,UA\n")
 	mustLoad(t, o, 1, 0)
-	for _, path := range []string{o.Rejects, o.Rejects + ".errors"} {
+	for _, path := range []string{o.Rejects, o.Rejects + reasonsSuffix, o.Rejects + originSuffix} {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: %v", path, err)
 		}
@@ -316,7 +316,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// A cluster that stays away ends the load with an error, and rows read but not written are among the rejects.
+// A cluster that stays away ends the load with an error, and the rows that were not written are no rejects.
 func TestGivesUp(t *testing.T) {
 	s := newServer(t, flights...)
 	s.mu.fault = func(n int, _ []map[string][]byte) *wire.Error {
@@ -331,19 +331,14 @@ func TestGivesUp(t *testing.T) {
 	if !errors.Is(err, ErrStopped) || !strings.Contains(err.Error(), "no replicas") || !strings.Contains(err.Error(), "line ") {
 		t.Errorf("the load ended with %v", err)
 	}
-	checkAccounted(t, s, sum, 3000)
+	checkStopped(t, s, sum)
 }
 
-// checkAccounted holds that each row that was read is written or rejected, and none is both.
-func checkAccounted(t *testing.T, s *server, sum Summary, most int) {
+// checkStopped requires that a load has counted the rows that it has written, and rejected none of the others.
+func checkStopped(t *testing.T, s *server, sum Summary) {
 	t.Helper()
-	raw, err := os.ReadFile(sum.RejectsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rejected := bytes.Count(raw, []byte{'\n'}) - 1 // without the header
-	if int64(rejected) != sum.Rejects || len(s.dump()) != int(sum.Rows) || sum.Rows+sum.Rejects > int64(most) || sum.Rows == 0 || rejected == 0 {
-		t.Errorf("%d in the file, %d on the server, %v", rejected, len(s.dump()), sum)
+	if len(s.dump()) != int(sum.Rows) || sum.Rows == 0 || sum.Rejects > 0 || sum.RejectsFile != "" {
+		t.Errorf("%d rows on the server, %v", len(s.dump()), sum)
 	}
 }
 
@@ -378,7 +373,7 @@ func TestCancel(t *testing.T) {
 	if !errors.Is(err, ErrStopped) || !errors.Is(err, enough) {
 		t.Errorf("the load ended with %v", err)
 	}
-	checkAccounted(t, s, sum, 100_000)
+	checkStopped(t, s, sum)
 }
 
 // Rows go out when the input pauses, not only when a window is full.
@@ -518,7 +513,7 @@ func TestLargeRows(t *testing.T) {
 	}
 }
 
-// Several files are judged before the first row of any is written, and none of them makes the table.
+// Several files are judged before the first row of any is written, and none is a pipe.
 func TestSeveralFiles(t *testing.T) {
 	s := newServer(t, flights...)
 	file := func(name, text string) string {
@@ -540,8 +535,7 @@ func TestSeveralFiles(t *testing.T) {
 		t.Errorf("%v, %v", sum, err)
 	}
 	wantRows(t, s, "origin=EWR day=2013-01-01 dep=5 carrier=UA", "origin=JFK day=2013-12-31 dep=7 carrier=AA")
-	o.Create = true
-	if _, err := RunFiles(t.Context(), o, []string{a, b}); !errors.Is(err, ErrOptions) {
+	if _, err := RunFiles(t.Context(), o, []string{a, os.DevNull}); !errors.Is(err, ErrOptions) {
 		t.Error(err)
 	}
 }

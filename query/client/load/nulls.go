@@ -2,68 +2,107 @@ package load
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nodedb/nodedb/query/formats"
-	"github.com/nodedb/nodedb/query/wire"
 )
+
+// This file makes each line a whole row. See "Whole rows" in DESIGN.md.
 
 // emptyCheckTimeout bounds the search for a table's first row, which may lie behind many tombstones.
 const emptyCheckTimeout = time.Second
 
-// nulls decides what a file's nulls do. By default they are not written, because each would be a tombstone.
-type nulls struct {
-	write     bool // Options.WriteNulls
-	hadRows   bool // the table may have had rows before the load
-	writable  bool // Options.WriteNulls would write some of the unwritten nulls
-	unwritten int64
-	first     string // where the first unwritten null is
-}
-
-// isEmpty reports whether the table is known to have no rows.
-func (l *loader) isEmpty(ctx context.Context, conn Conn, all []column) (bool, error) {
-	query := "SELECT " + quote(all[0].name) + " FROM " + quote(l.keyspace) + "." + quote(l.table) + " LIMIT 1"
-	res, err := conn.Query(ctx, query, &wire.Params{Consistency: l.o.Consistency})
-	return err == nil && !res.Next(), err
-}
-
-// prepareNulls finds out whether an unwritten null can leave an old value.
-func (l *loader) prepareNulls(ctx context.Context, conn Conn, all []column) {
-	drawn, _ := l.sequences()
-	if l.nulls.write = l.o.WriteNulls; l.o.Create || drawn || l.drawsKey || l.log != nil {
-		return
-	}
+// isEmpty reports whether the table is known to have no rows. A role may load without the permission to read.
+func (l *loader) isEmpty(ctx context.Context, conn Conn) bool {
 	ctx, cancel := context.WithTimeout(ctx, emptyCheckTimeout)
 	defer cancel()
-	empty, _ := l.isEmpty(ctx, conn, all) // a role may load without the permission to read
-	l.nulls.hadRows = !empty
+	query := "SELECT " + quote(l.stmt.columns[0].name) + " FROM " + quote(l.keyspace) + "." + quote(l.table) + " LIMIT 1"
+	rows, err := queryRows(ctx, conn, l.o.Consistency, query)
+	return err == nil && len(rows) == 0
 }
 
-// apply binds a row's nulls, or counts them. The nulls of a row that is written apart cannot be bound.
-func (n *nulls) apply(w *row, columns []column, apart bool) {
-	for i, c := range columns {
-		switch {
-		case !w.null[i] || !w.unset[i] || c.isKey() || c.kind == "times":
-		case n.write && !apart:
+// addsOnly reports whether no line of the file can replace a row.
+func (l *loader) addsOnly() bool {
+	return l.keepsRows() || l.drawsKey || len(l.key.markers) > 0 && !l.series
+}
+
+// bindNulls has a row's nulls written, unless the table can have no value for them to clear.
+func (l *loader) bindNulls(w *row, d digest) {
+	if l.o.SkipNulls {
+		return
+	}
+	fresh := l.empty && l.in.Size > 0 && !l.o.Resume
+	newRow := fresh && l.keys.isFirst(d.key) || l.addsOnly()
+	newPartition := fresh && d.hasStatics && l.keys.isFirst(^d.partition)
+	for i, null := range w.null {
+		if kind := l.stmt.columns[i].kind; null && w.unset[i] && (kind == "regular" && !newRow || kind == "static" && !newPartition) {
 			w.set(i, nil)
-		case n.hadRows && (c.kind == "static" || !apart || !w.onlyStatics(columns)):
-			n.writable = n.writable || !apart
-			if n.unwritten++; n.unwritten == 1 {
-				n.first = fmt.Sprintf("line %d, column %s", w.line, c.name)
+		}
+	}
+}
+
+// anyMember reports whether some object has a member that matches. The source reports errors when it reads the objects.
+func anyMember(objects *formats.Objects, matches func(name string) bool) bool {
+	for {
+		raw, _, _, err := objects.Next()
+		if err != nil {
+			return false
+		}
+		var members map[string]json.RawMessage
+		_ = json.Unmarshal(raw, &members) // A malformed line has none.
+		for name := range members {
+			if matches(name) {
+				return true
 			}
 		}
 	}
 }
 
-func (n *nulls) report() []string {
-	if n.unwritten == 0 {
+// findMembers learns which columns a JSON file has. It reads ahead only if a stored row may have values in them.
+func (l *loader) findMembers() error {
+	source, ok := l.source.(*jsonSource)
+	if !ok || l.o.SkipNulls && !l.addsOnly() {
 		return nil
 	}
-	advice := "--write-nulls clears those values"
-	if !n.writable {
-		advice = "--write-nulls does not apply to counters, to rows over 16 MiB, or to rows with write times or a partial key"
+	for marker, c := range l.stmt.columns {
+		l.members = append(l.members, c.isKey() || len(l.o.Columns) > 0 || slices.Contains(l.from.Members, c.name))
+		if c.kind == "regular" && l.defaults[c.name] != "" && (l.apart == nil || !l.apart.takesAll()) {
+			l.optional, l.members[marker] = append(l.optional, marker), true
+		}
 	}
-	return []string{fmt.Sprintf("%s not written (first: %s), so rows that existed keep their old values there; %s",
-		formats.Counted(n.unwritten, "null"), n.first, advice)}
+	if l.empty || l.addsOnly() {
+		return nil
+	}
+	objects, done, err := l.file.ObjectsAhead()
+	if err != nil {
+		return explain(err)
+	}
+	defer done()
+	anyMember(objects, func(name string) bool {
+		if marker := source.find(name); marker >= 0 {
+			l.members[marker] = true
+		}
+		return !slices.Contains(l.members, false)
+	})
+	return nil
+}
+
+// completeObject makes null what an object lacks and others have. It fails for a member that comes too late in a pipe.
+func (l *loader) completeObject(w *row) error {
+	for marker, known := range l.members {
+		given := !w.unset[marker] || w.null[marker]
+		switch {
+		case given && !known && !l.empty && !l.addsOnly():
+			return fmt.Errorf("the first objects lack the member %s, so their rows have kept its old values: "+
+				"name all members with --columns, or pass --skip-nulls", l.stmt.columns[marker].name)
+		case given:
+			l.members[marker] = true
+		case known && !l.stmt.columns[marker].isKey() && !slices.Contains(l.optional, marker):
+			w.null[marker] = true
+		}
+	}
+	return nil
 }

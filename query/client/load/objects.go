@@ -22,15 +22,9 @@ type jsonSource struct {
 	marker   map[string]int // by a member's name; -1: none
 	readings []formats.Reading
 	evidence *formats.Study // goes on during the load, to verify the readings
-	counter  int            // the marker of the row's number, or 0
 	record   formats.Record
 	ahead    lookahead
 	reports  []func(*formats.File) // of the present object
-}
-
-func (s *jsonSource) numbered(c column) []column {
-	s.counter = len(s.columns)
-	return s.extend(c)
 }
 
 func (s *jsonSource) extend(c column) []column {
@@ -148,10 +142,10 @@ func (s *jsonSource) read() (*formats.Record, error) {
 func (s *jsonSource) newConverter() convertFunc {
 	own := *s
 	own.readings, own.marker = slices.Clone(s.readings), map[string]int{}
-	return func(c *converted, number int64) {
+	return func(c *converted) {
 		raw := []byte(c.record.Raw)
-		w := newRow(number, c.record.Line, formats.OneLine(raw), len(own.columns))
-		if w.count(own.counter); c.record.Bad != "" {
+		w := newRow(c.record.Line, formats.OneLine(raw), len(own.columns))
+		if c.record.Bad != "" {
 			c.bad = w.reject("", "", c.record.Bad)
 		} else if c.bad = own.object(w, raw); c.bad == nil {
 			c.row = w
@@ -160,7 +154,7 @@ func (s *jsonSource) newConverter() convertFunc {
 	}
 }
 
-func (s *jsonSource) next() (*row, *reject, error) {
+func (s *jsonSource) next() (*row, *Reject, error) {
 	c, err := s.ahead.take(s.file)
 	if err == io.EOF && s.evidence != nil {
 		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
@@ -171,7 +165,7 @@ func (s *jsonSource) next() (*row, *reject, error) {
 	return c.row, c.bad, nil
 }
 
-func (s *jsonSource) object(w *row, raw []byte) *reject {
+func (s *jsonSource) object(w *row, raw []byte) *Reject {
 	var members map[string]json.RawMessage
 	if !utf8.Valid(raw) {
 		return w.reject("", "", "the line is not UTF-8")

@@ -35,19 +35,12 @@ type sampledKey struct {
 
 // splitAhead spreads an empty ordered table over the nodes, by a sample of the file's keys. Otherwise all rows would go
 // to the replicas of its one span, and move later. The load goes on if that fails.
-func (l *loader) splitAhead(ctx context.Context, conn Conn, all []column, nodes int) {
-	if !l.ordered || nodes < 2 || l.in.Size < cmp.Or(l.o.SplitFrom, DefaultSplitFrom) {
+func (l *loader) splitAhead(ctx context.Context, conn Conn, nodes int) {
+	if !l.ordered || !l.empty || l.index > 0 || nodes < 2 || l.in.Size < cmp.Or(l.o.SplitFrom, DefaultSplitFrom) {
 		return
 	}
 	table := quote(l.keyspace) + "." + quote(l.table)
-	empty, err := l.isEmpty(ctx, conn, all)
-	if err == nil && !empty {
-		return
-	}
-	var cuts []string
-	if err == nil {
-		cuts, err = l.sampleCuts(ctx, all, int(min(max(int64(spansPerNode*nodes), l.in.Size/spanBytes), maxSpans)))
-	}
+	cuts, err := l.sampleCuts(ctx, int(min(max(int64(spansPerNode*nodes), l.in.Size/spanBytes), maxSpans)))
 	if err == nil && len(cuts) > 0 {
 		_, err = conn.Query(ctx, "ALTER TABLE "+table+" SPLIT AT VALUES "+strings.Join(cuts, ", "), &wire.Params{Consistency: l.o.Consistency})
 	}
@@ -60,14 +53,14 @@ func (l *loader) splitAhead(ctx context.Context, conn Conn, all []column, nodes 
 
 // sampleCuts reads the file once more, and returns the keys that divide its rows into about equal spans. There are none
 // if the file can be read only once.
-func (l *loader) sampleCuts(ctx context.Context, all []column, spans int) (cuts []string, err error) {
+func (l *loader) sampleCuts(ctx context.Context, spans int) (cuts []string, err error) {
 	again, done, err := l.file.Reopen()
 	if again == nil {
 		return nil, err
 	}
 	defer done()
 	source := newSource(&l.o, again)
-	if _, _, err := source.begin(slices.Clone(all)); err != nil {
+	if _, _, err := source.begin(slices.Clone(l.columns)); err != nil {
 		return nil, err
 	}
 	if err := source.use(l.sourceTypes); err != nil {
@@ -126,9 +119,12 @@ func (s *statement) partitionKeyOf(w *row) (key sampledKey, ok bool) {
 
 // readOptions learns from system_schema whether the table is a series table, ordered, transactional or strict.
 func (l *loader) readOptions(ctx context.Context, conn Conn) error {
-	names, err := extensionsOf(ctx, conn, l.keyspace, l.table)
-	l.series, l.ordered = slices.Contains(names, "series"), slices.Contains(names, schema.OptionOrdered)
-	l.transactional = slices.Contains(names, schema.OptionTransactionalMode)
-	l.strict = slices.Contains(names, "strict")
+	tables, err := l.schemaMaps(ctx, conn, "SELECT extensions FROM system_schema.tables", "options")
+	for _, options := range tables { // A server that is not nodedb has none.
+		_, l.series = options["series"]
+		_, l.ordered = options[schema.OptionOrdered]
+		_, l.transactional = options[schema.OptionTransactionalMode]
+		_, l.strict = options["strict"]
+	}
 	return err
 }

@@ -60,10 +60,10 @@ func loadText(t *testing.T, o *Options, text string, pipe bool, of ...*types.Typ
 	return l
 }
 
-func (l *loaded) take(w *row, bad *reject, err error) {
+func (l *loaded) take(w *row, bad *Reject, err error) {
 	switch l.err = err; {
 	case bad != nil:
-		l.rejected = append(l.rejected, bad.line)
+		l.rejected = append(l.rejected, bad.Line)
 	case w != nil:
 		var values []string
 		for i, of := range l.types {

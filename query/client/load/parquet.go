@@ -18,12 +18,6 @@ type parquetSource struct {
 	readings []formats.Reading // by marker
 	raw      []byte
 	number   int64
-	counter  int // the marker of the row's number, or 0
-}
-
-func (s *parquetSource) numbered(c column) []column {
-	s.counter = len(s.layout.columns)
-	return s.extend(c)
 }
 
 func (s *parquetSource) extend(c column) []column {
@@ -100,14 +94,13 @@ func (s *parquetSource) study(study *formats.Study, t []*types.Type) error {
 	return nil
 }
 
-func (s *parquetSource) next() (*row, *reject, error) {
+func (s *parquetSource) next() (*row, *Reject, error) {
 	values, err := s.rows.Next()
 	if err != nil {
 		return nil, nil, err
 	}
 	s.number++
-	w := newRow(s.number, s.number, s.json(values), len(s.layout.columns))
-	w.count(s.counter)
+	w := newRow(s.number, s.json(values), len(s.layout.columns))
 	for i, v := range values {
 		from, marker := s.rows.Columns[i].Type, s.layout.bind[i]
 		if marker < 0 {

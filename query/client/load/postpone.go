@@ -8,7 +8,6 @@ import (
 
 	"github.com/nodedb/nodedb/query/client/cells"
 	"github.com/nodedb/nodedb/query/client/session"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -26,11 +25,7 @@ const childrenInFlight = 16
 
 // readForeignKeys learns whether the table refers to others, or to itself.
 func (l *loader) readForeignKeys(ctx context.Context, conn Conn) error {
-	var rows [][][]byte
-	res, err := conn.Query(ctx, cells.DescribeTable(l.keyspace, l.table), &wire.Params{Consistency: 1})
-	if err == nil {
-		rows, err = res.All()
-	}
+	rows, err := queryRows(ctx, conn, 1, cells.DescribeTable(l.keyspace, l.table))
 	if err != nil && session.Passing(err) {
 		return fmt.Errorf("%w %s: reading its foreign keys: %w", ErrTable, l.name, err)
 	}
@@ -65,15 +60,15 @@ func (s *sender) sendPostponed(ctx context.Context) {
 		s.jobs.Wait()
 		list, bytes := s.postponed, s.postponedBytes
 		s.postponed, s.postponedBytes = nil, 0
-		s.postpones = list != nil && s.rows.Load() > written && ctx.Err() == nil
+		s.postpones = list != nil && s.rows.Load() > written
 		written = s.rows.Load()
 		s.o.account.Release(bytes)
 		slices.SortFunc(list, func(a, b refusal) int { return int(a.row.number - b.row.number) })
 		for _, r := range list {
 			if s.postpones {
 				s.submit(ctx, []*row{r.row})
-			} else {
-				s.rejectAll([]*row{r.row}, r.why)
+			} else if ctx.Err() == nil {
+				s.refuse(r.row, r.why)
 			}
 		}
 	}

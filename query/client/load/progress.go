@@ -51,7 +51,7 @@ func startBar(l *loader) *bar {
 func (b *bar) show(l *loader) {
 	s := l.summary()
 	read, text := l.in.Read.Load(), fmt.Sprintf("%d rows, %d rejects, %.0f rows/s", s.Rows, s.Rejects, s.RowsPerSec)
-	if sorting := l.bulk.sorting(); sorting > 0 { // Reading and sorting a row is about a third of its work.
+	if sorting := l.sender.sorting.Load(); sorting > 0 { // Reading and sorting a row is about a third of its work.
 		settled := float64(s.Rows + s.Rejects)
 		read = int64(float64(read) * (settled + float64(sorting)/3) / (settled + float64(sorting)))
 		text += fmt.Sprintf(", %d being sorted", sorting)

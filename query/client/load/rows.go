@@ -3,7 +3,6 @@ package load
 import (
 	"cmp"
 	"io"
-	"sort"
 	"sync"
 
 	"github.com/nodedb/nodedb/query/formats"
@@ -16,25 +15,8 @@ type row struct {
 	raw          string
 	values       [][]byte // by marker
 	unset        []bool
-	null         []bool // the file has a null there, and does not just lack the column
+	null         []bool // the file has a null there, and does not just lack the column; or the value is a DEFAULT
 	size         int    // bytes of the values
-}
-
-// reject is a row that isn't written, with its reason.
-type reject struct {
-	number, line int64
-	raw          string
-	column       string
-	value        string
-	reason       string
-}
-
-// because is the reason with its column.
-func (j *reject) because() string {
-	if j.column == "" {
-		return j.reason
-	}
-	return j.column + ": " + j.reason
 }
 
 // rowSource gives rows, converted. Of row and reject one is set; io.EOF at the end.
@@ -43,9 +25,7 @@ type rowSource interface {
 	begin(all []column) (columns []column, header string, err error)
 	// use sets the types of the markers, and decides by the file's values how they are read.
 	use(types []*types.Type) error
-	next() (*row, *reject, error)
-	// numbered adds a column for the number of the row, after begin.
-	numbered(c column) []column
+	next() (*row, *Reject, error)
 	// extend adds a column that the source leaves unset, after begin.
 	extend(c column) []column
 	beforeWait(func())
@@ -65,13 +45,13 @@ func newSource(o *Options, f *formats.File) rowSource {
 var releasedRows sync.Pool
 
 // newRow makes a row without values. The marker after the columns is the timestamp's.
-func newRow(number, line int64, raw string, columns int) *row {
+func newRow(line int64, raw string, columns int) *row {
 	w, _ := releasedRows.Get().(*row)
 	if w == nil || len(w.null) != columns {
 		flags := make([]bool, 2*columns+1)
 		w = &row{values: make([][]byte, columns+1), null: flags[:columns], unset: flags[columns:]}
 	}
-	w.number, w.line, w.raw = number, line, raw
+	w.line, w.raw = line, raw
 	for i := range columns {
 		w.unset[i] = true
 	}
@@ -95,13 +75,6 @@ func (w *row) set(marker int, value []byte) {
 func (w *row) memory() int {
 	const perValue = 26 // a slice and two bools
 	return w.size + len(w.raw) + perValue*len(w.values)
-}
-
-// count sets the row's number, if the table has a column for it.
-func (w *row) count(marker int) {
-	if marker > 0 {
-		w.set(marker, types.AppendInt64(nil, w.number))
-	}
 }
 
 // onlyStatics reports whether a row tells nothing but what a partition has once: it has no clustering key.
@@ -156,8 +129,8 @@ func (w *row) lacksClustering(columns []column) bool {
 	return false
 }
 
-func (w *row) reject(column, value, reason string) *reject {
-	return &reject{w.number, w.line, w.raw, column, value, reason}
+func (w *row) reject(column, value, reason string) *Reject {
+	return &Reject{w.number, w.line, column, value, reason, w.raw}
 }
 
 // csvSource reads CSV and TSV.
@@ -167,16 +140,10 @@ type csvSource struct {
 	rows     *formats.Rows
 	evidence *formats.Study // goes on during the load, to verify the readings; nil if it has seen every row
 	ahead    lookahead
-	keyless  bool // the loader provides the key
-}
-
-func (s *csvSource) numbered(c column) []column {
-	s.counter = len(s.layout.columns)
-	return s.extend(c)
 }
 
 func (s *csvSource) extend(c column) []column {
-	s.layout.columns, s.keyless = append(s.layout.columns, c), true
+	s.layout.columns = append(s.layout.columns, c)
 	return s.layout.columns
 }
 
@@ -224,13 +191,10 @@ func (s *csvSource) study(study *formats.Study, rows *formats.Rows) error {
 }
 
 func (s *csvSource) begin(all []column) ([]column, string, error) {
-	fields := s.file.Names
-	if len(fields) == 0 {
-		for _, c := range all {
-			fields = append(fields, c.name)
-		}
-		s.file.Names = fields
+	if len(s.file.Names) == 0 {
+		s.file.Names = columnNames(all)
 	}
+	fields := s.file.Names
 	var derived []string
 	if s.o.Derive != nil {
 		derived, s.derive = s.o.Derive(fields)
@@ -253,7 +217,7 @@ func (s *csvSource) read() (*formats.Record, error) {
 	return rec, nil
 }
 
-func (s *csvSource) next() (*row, *reject, error) {
+func (s *csvSource) next() (*row, *Reject, error) {
 	c, err := s.ahead.take(s.file)
 	if err == io.EOF && s.evidence != nil {
 		err = cmp.Or(s.evidence.Verify(s.file, s.readings), err)
@@ -267,66 +231,21 @@ func (s *csvSource) next() (*row, *reject, error) {
 	return c.row, c.bad, nil
 }
 
-// group is rows of one partition that may go into one request.
-type group struct {
-	rows []*row
-	size int
+// window collects rows by the hashes of their partitions, in the order of the partitions' first rows.
+type window struct {
+	batches     [][]*row
+	open        map[uint64][2]int // the index of a partition's last batch, and the bytes of its values
+	rows, bytes int
 }
 
-// groups collects rows by partition.
-type groups struct {
-	keys    []int // markers of the partition key
-	index   map[string]*group
-	order   []*group
-	rows    int
-	size    int
-	scratch []byte
-}
-
-func newGroups(columns []column) *groups {
-	g := &groups{index: map[string]*group{}}
-	for i, c := range columns {
-		if c.kind == "partition_key" {
-			g.keys = append(g.keys, i)
-		}
+func (g *window) add(w *row, partition uint64, mostRows int) {
+	if g.open == nil {
+		g.open = map[uint64][2]int{}
 	}
-	sort.Slice(g.keys, func(i, j int) bool { return columns[g.keys[i]].position < columns[g.keys[j]].position })
-	return g
-}
-
-// add puts a row into its group. It gives the group that has become full by it, or nil.
-func (g *groups) add(w *row, most int) *group {
-	key := g.scratch[:0]
-	for _, i := range g.keys {
-		key = types.AppendElement(key, w.values[i])
+	last, ok := g.open[partition]
+	if !ok || len(g.batches[last[0]]) >= mostRows || last[1]+w.size > MaxBatchBytes {
+		last, g.batches = [2]int{len(g.batches), 0}, append(g.batches, nil)
 	}
-	g.scratch = key
-	of := g.index[string(key)]
-	var full *group
-	if of != nil && (len(of.rows) >= most || of.size+w.size > MaxBatchBytes) {
-		full = &group{rows: of.rows, size: of.size}
-		g.rows -= len(of.rows)
-		for _, sent := range of.rows {
-			g.size -= sent.memory()
-		}
-		of.rows, of.size = nil, 0
-	}
-	if of == nil {
-		of = &group{}
-		g.index[string(key)] = of
-		g.order = append(g.order, of)
-	}
-	of.rows = append(of.rows, w)
-	of.size += w.size
-	g.rows++
-	g.size += w.memory()
-	return full
-}
-
-// take gives all groups and forgets them.
-func (g *groups) take() []*group {
-	all := g.order
-	g.order, g.rows, g.size = nil, 0, 0
-	clear(g.index)
-	return all
+	g.batches[last[0]], g.open[partition] = append(g.batches[last[0]], w), [2]int{last[0], last[1] + w.size}
+	g.rows, g.bytes = g.rows+1, g.bytes+w.memory()
 }

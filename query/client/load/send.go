@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,38 +22,34 @@ type job struct {
 	host     *host  // that has got it
 	sent     bool   // its answer has not been taken yet
 	answer   chan error
-	repeated bool // an attempt has failed that may have written rows
+	repeated bool // an earlier attempt or run may have written the rows
 	request  wire.Execute
 	batch    wire.Batch
 }
 
 // sender sends jobs, retries what may pass, and rejects what may not. Jobs in flight are bounded by slots and bytes.
-// Each has a goroutine, and holds its slot until all its rows are acknowledged or rejected.
+// Each has a goroutine, and holds its slot until all its rows are acknowledged or rejected, or the load stops.
 type sender struct {
-	o       *Options
-	stmt    *statement
-	hosts   *hosts
-	rejects *rejects
-	fail    func(error) // ends the load
-	slots   chan struct{}
-	bytes   atomic.Int64  // of the rows in slots
-	freed   chan struct{} // a slot was freed; the reader waits for it when bytes is over its bound
-	jobs    sync.WaitGroup
+	o      *Options
+	stmt   *statement
+	hosts  *hosts
+	refuse func(*row, error) // rejects a row
+	fail   func(error)       // ends the load
+	slots  chan struct{}
+	bytes  atomic.Int64  // of the rows in slots
+	freed  chan struct{} // a slot was freed; the reader waits for it when bytes is over its bound
+	jobs   sync.WaitGroup
 
 	postpones      bool // refused rows get further attempts: see postpone.go
 	postponing     sync.Mutex
 	postponed      []refusal // guarded by postponing while a job runs
 	postponedBytes int64
 
-	rows, requests, retries atomic.Int64
+	rows, resumed, requests, retries atomic.Int64
+	sorting                          atomic.Int64 // rows that wait in bulk
 }
 
-func newSender(o *Options, stmt *statement, h *hosts, r *rejects, fail func(error)) *sender {
-	return &sender{o: o, stmt: stmt, hosts: h, rejects: r, fail: fail, slots: make(chan struct{}, o.InFlight),
-		freed: make(chan struct{}, 1)}
-}
-
-// submit sends a job as soon as there is a slot, and room for its bytes. When ctx ends first, its rows are rejected.
+// submit sends a job as soon as there is a slot, and room for its bytes. It drops the rows if ctx ends first.
 func (s *sender) submit(ctx context.Context, rows []*row) {
 	var size int64
 	for _, w := range rows {
@@ -68,14 +63,13 @@ func (s *sender) submit(ctx context.Context, rows []*row) {
 	}
 	if err := s.o.account.Charge(size); err != nil {
 		s.fail(err)
-		s.rejectAll(rows, err)
 		return
 	}
 	if ctx.Err() == nil {
 		select {
 		case s.slots <- struct{}{}:
 			s.bytes.Add(size)
-			j := &job{answer: make(chan error, 1)}
+			j := &job{answer: make(chan error, 1), repeated: s.o.Resume}
 			s.send(j, rows) // here, so that first attempts leave in the order of the rows
 			s.jobs.Go(func() {
 				defer s.free(size)
@@ -86,7 +80,6 @@ func (s *sender) submit(ctx context.Context, rows []*row) {
 		}
 	}
 	s.o.account.Release(size)
-	s.rejectAll(rows, context.Cause(ctx))
 }
 
 // free ends a job of so many bytes.
@@ -138,7 +131,7 @@ func (s *sender) dispatch(j *job) (err error) {
 func (s *sender) requestOf(j *job, on *prepared) wire.Request {
 	part, n, params := j.part, s.stmt.markers(), wire.Params{Consistency: s.o.Consistency}
 	if len(part) == 1 {
-		params.Values, params.Unset, params.SkipMetadata = part[0].values[:n], part[0].unset[:n], !s.stmt.conditional
+		params.Values, params.Unset, params.SkipMetadata = part[0].values[:n], part[0].unset[:n], s.stmt.exists == nil
 		j.request = wire.Execute{ID: on.id, ResultID: on.rid, Params: params}
 		return &j.request
 	}
@@ -152,23 +145,22 @@ func (s *sender) requestOf(j *job, on *prepared) wire.Request {
 // settle follows a job from its first request until all its rows are acknowledged or rejected.
 func (s *sender) settle(ctx context.Context, j *job) {
 	defer s.failOnPanic()
-	rest, err := session.Batches[*row]{
+	_, err := session.Batches[*row]{
 		Write:   func(rows []*row) error { return s.write(ctx, j, rows) },
 		Refused: func(err error) bool { return !fatal(err) && !session.Passing(err) },
 		Reject: func(w *row, why error) {
 			if !s.postpone(w, why) {
-				s.rejectAll([]*row{w}, why)
+				s.refuse(w, why)
 			}
 		},
 	}.Send(j.part)
-	if fatal(err) { // The first failure is the load's error, and the job's rejects may exceed MaxRejects.
+	if err != nil { // The first failure is the load's error.
 		s.fail(fmt.Errorf("%w: %w", ErrStopped, err))
 	}
-	s.rejectAll(rest, err)
 }
 
 // write repeats a request while its failure may pass. The pauses have a random part, so that jobs do not come back all
-// at once. It ends the load if all attempts fail.
+// at once.
 func (s *sender) write(ctx context.Context, j *job, rows []*row) error {
 	for attempt := 0; ; attempt++ {
 		if !j.sent {
@@ -183,9 +175,7 @@ func (s *sender) write(ctx context.Context, j *job, rows []*row) error {
 		case fatal(err), !session.Passing(err), ctx.Err() != nil:
 			return err
 		case attempt+1 >= s.o.Attempts:
-			s.fail(fmt.Errorf("%w: row %d (line %d) was not acknowledged in %d attempts: %w",
-				ErrStopped, rows[0].number, rows[0].line, s.o.Attempts, err))
-			return err
+			return fmt.Errorf("row %d (line %d) was not acknowledged in %d attempts: %w", rows[0].number, rows[0].line, s.o.Attempts, err)
 		}
 		if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUnprepared {
 			j.host.reprepare()
@@ -208,18 +198,6 @@ func (s *sender) failOnPanic() {
 
 func backoffAfter(attempts int) time.Duration {
 	return min(firstBackoff<<min(attempts, 20), lastBackoff)
-}
-
-func (s *sender) rejectAll(rows []*row, why error) {
-	for _, w := range rows {
-		reason := why.Error()
-		if lines := strings.Count(w.raw, "\n"); lines > 0 && errors.Is(why, wire.ErrTooLarge) {
-			reason += fmt.Sprintf("; the row has %d lines, so check for a stray quote", lines+1)
-		}
-		if err := s.rejects.add(w.reject("", "", reason)); err != nil {
-			s.fail(err)
-		}
-	}
 }
 
 // fatal errors would meet every row.

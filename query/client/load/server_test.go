@@ -248,7 +248,7 @@ func (s *server) dump() map[string]bool {
 	for _, cells := range s.mu.rows {
 		var line []string
 		for _, c := range s.table {
-			if v, ok := cells[c.Name]; ok {
+			if v := cells[c.Name]; v.value != nil {
 				line = append(line, c.Name+"="+string(c.Type.AppendText(nil, v.value)))
 			}
 		}

@@ -11,16 +11,20 @@ import (
 
 // OptionNames are those that Set takes: the command's flags, the parameters of an upload, and COPY's options have the same names and meaning.
 var OptionNames = []string{"columns", "create", "database", "dates", "decimal", "delimiter", "dry-run", "encoding",
-	"escape", "format", "header", "keep-spaces", "key", "last-line", "max-rejects", "names", "null", "quote", "sheet",
-	"short-rows", "skip-unknown", "write-nulls"}
+	"escape", "format", "header", "keep-spaces", "key", "last-line", "max-rejects", "names", "null", "overwrite", "quote",
+	"resume", "sheet", "short-rows", "skip-nulls", "skip-unknown"}
 
 // Set sets an option by its name from text.
 func (o *Options) Set(name, value string) (err error) {
+	switches := map[string]*bool{"create": &o.Create, "dry-run": &o.DryRun, "keep-spaces": &o.KeepSpaces, "overwrite": &o.Overwrite,
+		"resume": &o.Resume, "skip-nulls": &o.SkipNulls, "skip-unknown": &o.SkipUnknown}
+	if on := switches[name]; on != nil {
+		*on, err = strconv.ParseBool(value)
+		return err
+	}
 	switch name {
 	case "columns":
 		o.Columns = strings.Split(value, ",")
-	case "create":
-		o.Create, err = strconv.ParseBool(value)
 	case "database":
 		o.Database = value
 	case "dates":
@@ -38,8 +42,6 @@ func (o *Options) Set(name, value string) (err error) {
 			return fmt.Errorf("expected one character, got %q", value)
 		}
 		o.Delimiter = value[0]
-	case "dry-run":
-		o.DryRun, err = strconv.ParseBool(value)
 	case "encoding":
 		o.Encoding = value
 	case "escape":
@@ -61,10 +63,6 @@ func (o *Options) Set(name, value string) (err error) {
 		o.Null = &value
 	case "sheet":
 		o.Sheet = value
-	case "skip-unknown":
-		o.SkipUnknown, err = strconv.ParseBool(value)
-	case "write-nulls":
-		o.WriteNulls, err = strconv.ParseBool(value)
 	default:
 		return o.setLayout(name, value)
 	}
@@ -76,9 +74,6 @@ func (o *Options) setLayout(name, value string) (err error) {
 	switch name {
 	case "header":
 		return o.setHeader(value)
-	case "keep-spaces":
-		o.KeepSpaces, err = strconv.ParseBool(value)
-		return err
 	case "last-line":
 		if value == "end" {
 			o.LastLine = formats.ToTheEnd

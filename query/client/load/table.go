@@ -1,11 +1,11 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/nodedb/nodedb/query/client/session"
@@ -20,6 +20,7 @@ type column struct {
 	kind     string // partition_key, clustering, static, regular; or times or optionalClustering
 	position int32
 	unique   bool // it is part of a unique index
+	sqlType  string
 }
 
 // optionalClustering is the kind of a clustering column that a row may lack: see allowKeyPrefixes.
@@ -31,41 +32,36 @@ func (c column) isKey() bool { return c.kind == "partition_key" || c.isClusterin
 
 // tableColumns asks for a table's columns: partition key, clustering, then the others by name, as SELECT * has them.
 func (l *loader) tableColumns(ctx context.Context, conn Conn) ([]column, error) {
-	keyspace, table := l.keyspace, l.table
-	res, err := conn.Query(ctx, "SELECT column_name, kind, position, type FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ?",
-		&wire.Params{Consistency: 1, Values: [][]byte{[]byte(keyspace), []byte(table)}})
+	rows, err := l.schemaRows(ctx, conn, "SELECT column_name, kind, position, type FROM system_schema.columns")
 	if err != nil {
 		return nil, fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
 	}
 	var columns []column
-	for res.Next() {
-		if row := res.Row(); len(row) == 4 {
-			l.counters = l.counters || string(row[3]) == "counter"
-			columns = append(columns, column{name: string(row[0]), kind: string(row[1]), position: types.Int32(row[2])})
-		}
-	}
-	if err := res.Err(); err != nil {
-		return nil, fmt.Errorf("%w %s: reading its columns: %w", ErrTable, l.name, err)
+	for _, row := range slices.DeleteFunc(rows, func(row [][]byte) bool { return len(row) != 4 }) {
+		l.counters = l.counters || string(row[3]) == "counter"
+		columns = append(columns, column{name: string(row[0]), kind: string(row[1]), position: types.Int32(row[2])})
 	}
 	if len(columns) == 0 {
 		return nil, fmt.Errorf("%w %s: %w", ErrTable, l.name, errNoTable)
 	}
-	rank := map[string]int{"partition_key": 0, "clustering": 1}
-	sort.Slice(columns, func(i, j int) bool {
-		a, b := columns[i], columns[j]
-		ra, okA := rank[a.kind]
-		rb, okB := rank[b.kind]
-		switch {
-		case okA != okB:
-			return okA
-		case ra != rb:
-			return ra < rb
-		case okA:
-			return a.position < b.position
-		}
-		return a.name < b.name
-	})
+	rank := func(c column) int32 {
+		return map[string]int32{"partition_key": c.position - 2<<16, "clustering": c.position - 1<<16}[c.kind]
+	}
+	slices.SortFunc(columns, func(a, b column) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.name, b.name)) })
 	return columns, nil
+}
+
+// schemaRows returns the table's rows in a system table.
+func (l *loader) schemaRows(ctx context.Context, conn Conn, query string) ([][][]byte, error) {
+	return queryRows(ctx, conn, 1, query+" WHERE keyspace_name = ? AND table_name = ?", []byte(l.keyspace), []byte(l.table))
+}
+
+func queryRows(ctx context.Context, conn Conn, consistency uint16, query string, values ...[]byte) ([][][]byte, error) {
+	res, err := conn.Query(ctx, query, &wire.Params{Consistency: consistency, Values: values})
+	if err != nil {
+		return nil, err
+	}
+	return res.All()
 }
 
 // allowKeyPrefixes marks the clustering columns after the first as optional, if a row's key may be a prefix of the
@@ -80,7 +76,7 @@ func (l *loader) allowKeyPrefixes(ctx context.Context, conn Conn, all []column) 
 	if l.o.lent || len(short) == len(all) || len(values) > 1 || isStatic || slices.ContainsFunc(all, hasDefault) {
 		return nil
 	}
-	probe := l.newStatement(short, 0, false).cql
+	probe := l.newStatement(short, nil).cql
 	if l.counters {
 		var keys []string
 		for _, c := range slices.DeleteFunc(short, func(c column) bool { return !c.isKey() }) {
@@ -108,21 +104,22 @@ type statement struct {
 	columns []column      // of the markers, in order; the last marker is the timestamp
 	types   []*types.Type // of the markers, without the timestamp
 
-	conditional bool // it has IF NOT EXISTS instead of the timestamp: see conditional.go
+	exists  error // with IF NOT EXISTS instead of the timestamp, the reason for a row that is not applied
+	scratch []byte
 }
 
 // newStatement returns the INSERT of some columns. A strict table requires USING UPSERT to overwrite a row, as one that
 // is sent again after a timeout does, and to take values for columns that are GENERATED ALWAYS.
-func (l *loader) newStatement(columns []column, ttl int32, conditional bool) *statement {
+func (l *loader) newStatement(columns []column, exists error) *statement {
 	names := make([]string, len(columns))
 	for i, c := range columns {
 		names[i] = quote(c.name)
 	}
 	var using, clauses []string
-	if ttl > 0 {
-		using = append(using, fmt.Sprintf("TTL %d", ttl))
+	if l.o.TTL > 0 {
+		using = append(using, fmt.Sprintf("TTL %d", l.o.TTL))
 	}
-	if conditional {
+	if exists != nil {
 		clauses = append(clauses, "IF NOT EXISTS")
 	} else {
 		using = append(using, "TIMESTAMP ?")
@@ -135,12 +132,12 @@ func (l *loader) newStatement(columns []column, ttl int32, conditional bool) *st
 	}
 	cql := fmt.Sprintf("INSERT INTO %s.%s (%s) VALUES (%s) %s", quote(l.keyspace), quote(l.table),
 		strings.Join(names, ", "), strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", "), strings.Join(clauses, " "))
-	return &statement{cql: cql, columns: columns, conditional: conditional}
+	return &statement{cql: cql, columns: columns, exists: exists}
 }
 
 // markers counts the bind parameters.
 func (s *statement) markers() int {
-	if s.conditional {
+	if s.exists != nil {
 		return len(s.columns)
 	}
 	return len(s.columns) + 1
@@ -178,7 +175,7 @@ func arrange(all []column, fields, derived []string, skipUnknown bool) (*layout,
 				return -1, nil
 			}
 			return -1, fmt.Errorf("%w: the table has no column %.200q; its columns are %s. --skip-unknown ignores "+
-				"fields that have no column", ErrTable, name, columnNames(all))
+				"fields that have no column", ErrTable, name, strings.Join(columnNames(all), ", "))
 		}
 		c := all[i]
 		if _, again := marker[c.name]; again {
@@ -217,16 +214,8 @@ func (a *layout) studied(t []*types.Type) []formats.Column {
 }
 
 func (a *layout) checkKey(all []column) error {
-	given := map[string]bool{}
-	for _, c := range a.columns {
-		given[c.name] = true
-	}
-	var missing []string
-	for _, c := range all {
-		if c.isKey() && !given[c.name] {
-			missing = append(missing, c.name)
-		}
-	}
+	given := columnNames(a.columns)
+	missing := columnNames(slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() || slices.Contains(given, c.name) }))
 	if len(missing) > 0 {
 		advice := ""
 		if len(missing) == 1 && strings.TrimRight(missing[0], "_") == "row" { // as Create made it before 0.8.0
@@ -240,20 +229,13 @@ func (a *layout) checkKey(all []column) error {
 	return nil
 }
 
-func namesOf(all []column) *formats.Names {
-	names := make([]string, len(all))
-	for i, c := range all {
-		names[i] = c.name
-	}
-	return formats.NewNames(names)
-}
+func namesOf(all []column) *formats.Names { return formats.NewNames(columnNames(all)) }
 
-func columnNames(all []column) string {
-	names := make([]string, len(all))
-	for i, c := range all {
-		names[i] = c.name
+func columnNames(all []column) (names []string) {
+	for _, c := range all {
+		names = append(names, c.name)
 	}
-	return strings.Join(names, ", ")
+	return names
 }
 
 var errNoTable = errors.New("the table does not exist; --create creates it")

@@ -8,9 +8,9 @@ import (
 
 // setAside decides about a record that looks like units, totals or a footnote, given what its conversion has made of
 // it. The record is skipped only if it cannot be a row.
-func (s *csvSource) setAside(rec *formats.Record, w *row, bad *reject) (*row, *reject, error) {
+func (s *csvSource) setAside(rec *formats.Record, w *row, bad *Reject) (*row, *Reject, error) {
 	switch a := rec.Aside; {
-	case bad != nil && (a.Label == "" || bad.value == "" || bad.value == a.Label):
+	case bad != nil && (a.Label == "" || bad.Value == "" || bad.Value == a.Label):
 		s.rows.Skip(rec, a.Kind)
 		return s.next()
 	case bad != nil || !a.Doubtful:

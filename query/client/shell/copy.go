@@ -258,11 +258,12 @@ func (o *copyOptions) set(name, value string) (err error) {
 		o.ttl = int32(ttl)
 	case "ERRFILE":
 		o.rejects = value
-	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN", "WRITENULLS", "KEEPSPACES":
+	case "DATES", "DECIMAL", "ENCODING", "ESCAPE", "FORMAT", "SHEET", "MAXREJECTS", "SKIPUNKNOWN", "SKIPNULLS", "KEEPSPACES",
+		"OVERWRITE", "RESUME":
 		if value == `\` { // as in cqlsh
 			value = string(files.EscapeBackslash)
 		}
-		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown", "WRITENULLS": "write-nulls",
+		flag := map[string]string{"MAXREJECTS": "max-rejects", "SKIPUNKNOWN": "skip-unknown", "SKIPNULLS": "skip-nulls",
 			"KEEPSPACES": "keep-spaces"}
 		err = o.files.Set(cmp.Or(flag[name], strings.ToLower(name)), value)
 	default:
@@ -420,8 +421,13 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 	if err == nil && sum.Rejects > 0 {
 		return fmt.Errorf("%d of %d rows were rejected", sum.Rejects, sum.Rows+sum.Rejects)
 	}
-	if errors.Is(err, files.ErrDoubt) {
+	switch {
+	case err == nil && sum.Overwritten > 0:
+		return errors.New("different rows of the file have one primary key, and the last has won: if that is meant, add WITH OVERWRITE = true")
+	case errors.Is(err, files.ErrDoubt):
 		return fmt.Errorf("%w (in COPY, write these as options, such as WITH DATES = 'dmy' AND DECIMAL = ',')", err)
+	case err != nil && strings.Contains(err.Error(), "--resume"):
+		return fmt.Errorf("%w (in COPY, write WITH RESUME = true)", err)
 	}
 	return err
 }

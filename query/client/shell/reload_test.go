@@ -170,7 +170,11 @@ func TestARejectedRowBeyondOneRequestLeavesNothing(t *testing.T) {
 func TestLoadSetsCounters(t *testing.T) {
 	r := startReloader(t)
 	r.Exec("CREATE TABLE ks.t (k int PRIMARY KEY, m counter, n counter); UPDATE ks.t SET m = m + 3, n = n + 5 WHERE k = 1")
-	r.load("ks.t", []byte("k,m,n\n1,,9\n1,,2\n"), formats.CSV, load.Options{})
+	o := load.Options{Hosts: r.Hosts(), Table: "ks.t", Input: strings.NewReader("k,m,n\n1,,7\n"), Rejected: func(load.Reject) {}}
+	if sum, err := load.Run(t.Context(), o); err != nil || sum.Rejects != 1 {
+		t.Errorf("a null for a counter that has a value: %v, %v", sum, err)
+	}
+	r.load("ks.t", []byte("k,m,n\n1,,9\n1,,2\n"), formats.CSV, load.Options{SkipNulls: true})
 	if got := r.rows("ks.t", false); !slices.Equal(got, []string{`{"k":1,"m":3,"n":2}` + "\n"}) {
 		t.Errorf("got %q", got)
 	}

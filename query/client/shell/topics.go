@@ -361,8 +361,8 @@ COPY table [(column, …)] FROM 'file' | STDIN [WITH option = value AND …]`,
 		`COPY orders (customer, placed, item) TO 'orders.csv' WITH HEADER = true`,
 		"Options: HEADER (false), DELIMITER (','), NULL (''), DATETIMEFORMAT (in UTC).\n" +
 			"COPY TO: PAGESIZE, MAXROWS, BEGINTOKEN, ENDTOKEN.\n" +
-			"COPY FROM: SKIPROWS, SKIPCOLS, SKIPUNKNOWN, KEEPSPACES, WRITENULLS, TTL, ERRFILE, MAXREJECTS, MAXPARSEERRORS, FORMAT, SHEET, " +
-			"ENCODING, ESCAPE, DATES, DECIMAL, DECIMALSEP.\n\n" +
+			"COPY FROM: SKIPROWS, SKIPCOLS, SKIPUNKNOWN, KEEPSPACES, SKIPNULLS, OVERWRITE, RESUME, TTL, ERRFILE, MAXREJECTS, " +
+			"MAXPARSEERRORS, FORMAT, SHEET, ENCODING, ESCAPE, DATES, DECIMAL, DECIMALSEP.\n\n" +
 			"COPY FROM reads the same formats as nodedb load, and detects the options that you omit. It saves rejected " +
 			"rows to a file, with the reasons. cqlsh's tuning options, such as CHUNKSIZE, are accepted and have no effect."},
 	{"SHOW", "list tables and other objects, or show the version or a trace", `SHOW TABLES [FROM name] | ALL TABLES | VIEWS
