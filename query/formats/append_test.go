@@ -23,7 +23,7 @@ func TestAppendPlainAgreesWithParse(t *testing.T) {
 	}
 	shortcuttest.Compare(t, fault.PlainFields, 20_000, func(random *rand.Rand) string {
 		of := shortcuttest.Pick(random, types.VarcharType, types.IntType, types.BigintType, types.DoubleType, types.TimestampType)
-		r := shortcuttest.Pick(random, Reading{}, Reading{words: true, strict: true}, Reading{null: new("-99")}, Reading{Decimal: ','})
+		r := shortcuttest.Pick(random, Reading{}, Reading{words: textNulls, strict: true}, Reading{null: new("-99")}, Reading{Decimal: ','})
 		r.Type = of
 		text := shortcuttest.Pick(random, shortcuttest.Pick(random, texts[:edges]...), shortcuttest.Pick(random, texts...))
 		quoted := random.IntN(2) == 0
@@ -41,13 +41,10 @@ func TestPlainNumbersAreReadAsOthersAre(t *testing.T) {
 			shortcuttest.Text(random, 4, "0", "7", "25", "125", ".", ".", ",", "e", "-", strings.Repeat("9", 33))
 		of := shortcuttest.Pick(random, types.IntType, types.DoubleType, types.DecimalType)
 		var evidence numberEvidence
-		isNumber := evidence.add(of, Example{Text: text})
-		r := Reading{Type: of, Decimal: shortcuttest.Pick[byte](random, 0, '.', ',')}
+		isNumber := evidence.add(Example{Text: text})
+		r := Reading{Type: of, Spelling: Spelling{Decimal: shortcuttest.Pick[byte](random, 0, '.', ',')}}
 		v, err := r.number(text)
-		var guess numberGuess
-		bare, ok := guess.cutCurrency(text)
-		return fmt.Sprintf("%s %q: %v %v %v %x %v, without the currency %q: %q %v",
-			of, text, kindOf(text), isNumber, evidence, v, err != nil, guess.currency, bare, ok)
+		return fmt.Sprintf("%s %q: %v %v %v %x %v", of, text, kindOf(text), isNumber, evidence, v, err != nil)
 	})
 }
 

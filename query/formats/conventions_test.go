@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -28,7 +29,7 @@ func TestRejectsAreReadAsInTheirFile(t *testing.T) {
 		o                         Options
 		given                     Given
 	}{
-		{header: "id\tprice\n", other: "1\t1.234,50\n", row: "2\t1.250\n"},
+		{header: "id\tprice\n", other: strings.Repeat("1\t1.234,50\n", 3), row: "2\t1.250\n"},
 		{header: "id,born\n", other: "1,12/31/1990\n", row: "2,01/02/1990\n"},
 		{header: "id,born\n", row: "2,01/02/45\n", given: Given{Dates: map[string]string{"": "dmy-2000"}}},
 		{header: "id,name\n", other: `1,"a\"b"` + "\n", row: `2,"c\",\"d"` + "\n"},

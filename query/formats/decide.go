@@ -21,13 +21,13 @@ func (s *Study) Decide(f *File) ([]Reading, error) {
 	for i := range s.columns {
 		c := &s.columns[i]
 		spelling, doubt := s.spelling(f, c, file)
-		all[i] = Reading{Type: c.Type, Spelling: spelling, null: s.given.Null, words: f.quotesTexts, strict: f.decided.QuotesAll}
+		all[i] = Reading{Type: c.Type, Spelling: spelling, null: s.given.Null, words: f.nullTexts(), strict: f.decided.QuotesAll}
 		if doubt != "" {
 			doubts = append(doubts, c.Name+": "+doubt)
 		} else if spelling != (Spelling{}) {
 			f.decided.Columns[c.Name] = spelling
 		}
-		c.proved = max(c.numbers.points.n, c.numbers.commas.n) > 1
+		c.proved = c.numbers.isProved()
 		c.note(f, &all[i])
 	}
 	if len(doubts) > 0 {
@@ -37,6 +37,17 @@ func (s *Study) Decide(f *File) ([]Reading, error) {
 		f.note(`every field is in quotes, so "" is read as null`)
 	}
 	return all, nil
+}
+
+// nullTexts returns what means null in a column of text, outside quotes.
+func (f *File) nullTexts() map[string]bool {
+	switch {
+	case f.isSheet():
+		return nil
+	case f.quotesTexts:
+		return textNulls
+	}
+	return escapedNull
 }
 
 func (s *Study) marks() (file marks) {
@@ -81,7 +92,7 @@ func (c *evidence) note(f *File, r *Reading) {
 	if r.Currency != "" {
 		f.note("%s: the sign %s next to the numbers is dropped", c.Name, r.Currency)
 	}
-	if c.nulls.n > 0 && r.null == nil && !r.words {
+	if c.nulls.n > 0 && r.null == nil && !f.quotesTexts && !f.isSheet() {
 		f.note("%s: %s is kept as text; --null %s reads it as null", c.Name, c.nulls.first[0], c.nulls.first[0].Text)
 	}
 	if c.order.short.n > 0 && r.FromYear == 0 {
@@ -113,7 +124,7 @@ func (s *Study) Verify(f *File, used []Reading) error {
 		switch {
 		case c.empty && was.strict && s.plain && s.given.Null == nil:
 			doubt = `"" was read as null, but not every field is in quotes: pass --null '' to keep empty strings`
-		case c.numbers.either.n > 0 && now.Decimal != cmp.Or(was.Decimal, '.') && !c.proved:
+		case c.numbers.either.n > 0 && !c.proved && isDisproved(was, now.Decimal):
 			doubt = cmp.Or(doubt, fmt.Sprintf("pass --decimal %c for %s", now.Decimal, c.numbers.either.first[0]))
 		case c.order.open.n > 0 && was.Order != "" && now.Order != was.Order:
 			doubt = cmp.Or(doubt, fmt.Sprintf("pass --dates %s for %s", now.Order, c.order.open.first[0]))
@@ -126,4 +137,12 @@ func (s *Study) Verify(f *File, used []Reading) error {
 		return contradiction(c.Name + ": " + doubt)
 	}
 	return nil
+}
+
+// isDisproved reports whether ambiguous numbers were loaded with a separator that the whole input doesn't prove.
+func isDisproved(was *Reading, now byte) bool {
+	if was.Decimal == 0 { // Ambiguous integers were rejected, and other numbers were read with a point.
+		return !isInteger(was.Type) && now != '.'
+	}
+	return now != was.Decimal
 }

@@ -73,7 +73,7 @@ var integerPair = regexp.MustCompile(`^\d+,(0|[1-9]\d*)$`)
 // mayBeLists reports whether nothing shows that the column's commas are decimal separators: neither one of its values,
 // nor the file's delimiter or other columns.
 func (n *numberGuess) mayBeLists(given byte) bool {
-	return given == 0 && n.commas.n > 0 && !n.listless && (n.file.point || !n.file.comma && n.delimiter != ';')
+	return given == 0 && n.commas.n > 0 && !n.listless && n.file.only() != ','
 }
 
 // addExponent accepts 1.5E3 and 1e-05, but not the code 12E4.
@@ -144,9 +144,9 @@ func (n *numberGuess) columnType(given byte) *types.Type {
 func shareDecimal(columns []*Guess, delimiter byte) {
 	var file marks
 	for _, g := range columns {
-		if n := &g.numbers; g.might&aNumber != 0 && g.might&anAddress == 0 && (n.points.n == 0 || n.commas.n == 0) {
-			file.point = file.point || n.points.n > 0
-			file.comma = file.comma || n.commas.n > 0 && (n.listless || delimiter == ';')
+		n := &g.numbers
+		if g.might&(aNumber|anAddress) == aNumber && (n.commas.n == 0 || n.points.n == 0 && (n.listless || delimiter == ';')) {
+			file.add(&n.numberEvidence)
 		}
 	}
 	for _, g := range columns {

@@ -16,9 +16,9 @@ type Reading struct {
 	Type *types.Type
 	Spelling
 
-	null   *string // the only text that means null, as well as nothing for what is not text
-	words  bool    // NA and the like mean null in a text: the file has its texts in quotes
-	strict bool    // "" is nothing, too: the file has every field in quotes
+	null   *string         // the only text that means null, as well as nothing for what is not text
+	words  map[string]bool // mean null in a text, outside quotes
+	strict bool            // "" is nothing, too: the file has every field in quotes
 
 	exact *types.Type // exactType(Type), once Rounded has needed it
 }
@@ -98,11 +98,14 @@ func (r *Reading) nullText(text string, quoted bool) bool {
 	case len(text) > 4 || quoted:
 		return false
 	}
-	return text == `\N` || r.words && textNulls[text]
+	return r.words[text]
 }
 
 // textNulls are what programs write for null.
 var textNulls = map[string]bool{"NA": true, "#N/A": true, "NULL": true, `\N`: true}
+
+// escapedNull is what MySQL and PostgreSQL write for null. It is no word.
+var escapedNull = map[string]bool{`\N`: true}
 
 // nullWords mean null where the type isn't text.
 var nullWords = map[string]bool{"NA": true, "#N/A": true, "NULL": true, `\N`: true, "N/A": true, "n/a": true, "na": true,

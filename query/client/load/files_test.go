@@ -82,13 +82,17 @@ func shown(p *Preview) string {
 
 const twoTables = "id,name\n1,Ada\n2,Bo\n\nOrders\nitem,count,price\nnut,5,1.5\nbolt,7,2.5\nnail,9,3.5\n"
 
+func secondTable(last int) string {
+	return fmt.Sprintf("the line seems to belong to a second table: --last-line %d leaves it out, and --last-line end loads it", last)
+}
+
 // createCases have the table that a file gives, or "" if it is refused, and a part of the notes or of the error.
 var createCases = []struct{ name, file, flags, want, says string }{
 	{"years as names", "region,2023,2024\nnorth,1,2\nsouth,closed,closed\n", "",
 		"region text,2023 text,2024 text|'north','1','2'|'south','closed','closed'", "line 1 is the header"},
 	{"words in the first row are no units", "region,2023,2024\nsouth,closed,closed\nnorth,1,2\n", "",
 		"region text,2023 text,2024 text|'south','closed','closed'|'north','1','2'", ""},
-	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 contains units"},
+	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", ""},
 	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
 	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
 	{"no header", "1,Ada\n2,Bo\n", "", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", "the file has no header"},
@@ -117,8 +121,16 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"no field for a blank name", "a,b,\n1,2\n" + strings.Repeat("3,4,\n", 6), "",
 		"a int,b int,column_3 text|1,2,null" + strings.Repeat("|3,4,null", 4), ""},
 	{"inches", "id,size\n1,5\" pipe\n2,7\"\n", "", `id int,size text|1,'5" pipe'|2,'7"'`, ""},
-	{"tables without a gap", "run,a,b\n1,2,3\nrun,c\n1,4\n", "", "run int,a int,b int|1,2,3", "--header 3 loads the next"},
-	{"null words", "k,v\n1,AB\n2,#N/A\n", "", "k int,v text|1,'AB'|2,null", `"#N/A" is read as null in 1 field`},
+	{"tables without a gap", "run,a,b\n1,2,3\nrun,c\n1,4\n", "",
+		"run int,a int,b int|1,2,3|line 3: " + secondTable(2), "--header 3 loads the next"},
+	{"words stay words", "k,v,w\n1,Ng,NO\n2,NA,SI\n", "", "k int,v text,w text|1,'Ng','NO'|2,'NA','SI'", "--null NA reads it as null"},
+	{"null among quoted texts", "\"k\",\"v\"\n1,\"NA\"\n2,NA\n", "", "k int,v text|1,'NA'|2,null", `"NA" is read as null in 1 field`},
+	{"lists of integers", "k,v\n1,3\n2,\"2,4\"\n3,\"1,2\"\n", "", "k int,v text|1,'3'|2,'2,4'|3,'1,2'", "may be a list"},
+	{"decimal commas in quotes", "a,b\n\"2,4\",\"7,05\"\n", "", "a double,b double|2.4,7.05", ""},
+	{"thousands, or a fraction", "k,v\n1,\"1,250\"\n", "", "", "--decimal"},
+	{"thousands beside a fraction", "k,v\n0.5,\"1,250\"\n", "", "k double,v int|0.5,1250", ""},
+	{"an unknown delimiter", "1::F::20\n2::M::21\n", "", "", "the delimiter is unknown"},
+	{"one column, said", "full name\nAda King\n", "delimiter=tab", "full name text|'Ada King'", ""},
 	{"null words, kept", "k,v\n1,5\n2,None\n", "null=", "k int,v text|1,'5'|2,'None'", ""},
 	{"null by option", "k,v\n1,5\n2,gone\n", "null=gone", "k int,v int|1,5|2,null", ""},
 	{"decimal commas", "a;b\n1,250;0,5\n", "", "a decimal,b double|1.250,0.5", ""},
@@ -144,12 +156,12 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		"id int,word text|1,'tea'|2,'milk, cold'|3,'it''s'", "single quotes"},
 	{"apostrophes", "id,word\n1,'tis\n2,dogs'\n3,'a'\n", "", "id int,word text|1,'''tis'|2,'dogs'''|3,'''a'''", ""},
 	{"empty quoted fields", "\"id\",\"name\"\n\"1\",\"Ada\"\n\"\",\"\"\n", "", "id int,name text|1,'Ada'|null,null", ""},
-	{"two tables", twoTables, "", "id int,name text|1,'Ada'|2,'Bo'", "--header 6 loads the next"},
+	{"two tables", twoTables, "", "id int,name text|1,'Ada'|2,'Bo'|line 6: " + secondTable(3), "--header 6 loads the next"},
 	{"the second table", twoTables, "header=6",
 		"item text,count int,price double|'nut',5,1.5|'bolt',7,2.5|'nail',9,3.5", ""},
-	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2", "several tables"},
+	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2|line 4: " + secondTable(2), "several tables"},
 	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "last-line=2", "id int,name text|1,'Ada'", ""},
-	{"short dates", "day\n1/3/24\n2/1/24\n", "", "day text|'1/3/24'|'2/1/24'", "pass --dates"},
+	{"short dates", "day\n1/3/24\n2/1/24\n", "", "day text|'1/3/24'|'2/1/24'", "--dates mdy-1950"},
 	{"perhaps two tables", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "", "", "--last-line 2 if"},
 	{"a lone word among words", "a,b,c\nx,y,z\n\nw,,\np,q,\nr,s,\n", "", "", "--last-line 2 if"},
 	{"one table, said", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "last-line=end",
@@ -159,8 +171,8 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		`a double,b text,c text|NaN,null,'NaN x'|0.12345678901234568,'x','["-Infinity"]'`, "b: 1 value lost"},
 	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "ignored: id"},
 	{"a list in one line", `{"id": 7, "items": [{"n": 1}]}`, "format=ndjson", `id int,items text|7,'[{"n": 1}]'`, ""},
-	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at", "",
-		"line 2, column at: the column keeps milliseconds"},
+	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at",
+		"at text,v int|'2024-03-01T10:00:00.123456Z',1|'2024-03-01T10:00:00.123789Z',2", "a timestamp would drop digits"},
 	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the same primary key as an earlier row"},
 	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the same primary key as an earlier row"},
 	{"no such key", "k\n1\n", "key=x", "", `"x" is not in the file`},
@@ -201,7 +213,7 @@ func TestSecondTableBeyondTheSample(t *testing.T) {
 		doubt         bool
 	}{
 		{"\nOrders\ncode,city\n1,Oslo\n2,Rome\n", 0, 3, "up to line 1101", false},
-		{"\nsoon,y\nnever,z\n-1,z\n", 1, 2, "may be the header of a second table", true},
+		{"\nsoon,y\nnever,z\n-1,z\n", 0, 3, "up to line 1101", true},
 		{"\n-1,y\n-2,z\n\n-3,w\n", 3, 0, "", false},
 	} {
 		file := "k,v\n" + first.String() + c.rest

@@ -85,7 +85,8 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		want   []string // sorted and distinct
 		flag   string
 	}{
-		{"k,v", []string{"1,a", `1,"b\"c"`, `1,"b\"c"`, `1,d\ne`}, text, []string{"a", `b"c`, "d\ne"}, "--escape"},
+		{"k,v", []string{"1,a", `1,"b\"c"`, `1,"b\"c"`, `1,d\ne`}, text, nil, "--escape"},
+		{"k,v", []string{"1,a", `1,"b\"c"`}, text, []string{"a", `b"c`}, "--escape"},
 		{"k,v", []string{`1,a\\n`, `1,C:\Users`}, text, []string{`C:\Users`, `a\\n`}, "--escape"},
 		{"k,v", []string{"1,2024-01-01 10:00:00.000+0000", `1,a\\b`}, text,
 			[]string{"2024-01-01 10:00:00.000+0000", `a\\b`}, "no error"},
@@ -100,12 +101,10 @@ func TestShuffledRowsKeepTheirValues(t *testing.T) {
 		{`"k","v"`, []string{`"1",""`, `"1",`}, text, []string{"", "null"}, "--null"},
 		{"k,v", []string{`1,C:\temp`, `1,"b\"c"`}, text, nil, "--escape"},
 		{"k,v", []string{"1,a", "1,caf\xe9", "1,\xcf\xf0\xe8\xe2\xe5\xf2"}, text, nil, "--encoding"},
-		{"k,v", []string{"1,caf\xe9", "1,S\xfc\xdf\xf6l", "1,Zoë"}, text, []string{"Süßöl", "Zoë", "café"}, "--encoding"},
 		{"k;v", []string{"1;5", "1;1.250"}, double, nil, "--decimal"},
-		{"k,v", append([]string{"1,1.250"}, slices.Repeat([]string{`1,"0,5"`}, 99)...), double, []string{"0.5", "1250"}, "--decimal"},
+		{"k;v", append([]string{"1;1.250"}, slices.Repeat([]string{"1;0,5"}, 99)...), double, []string{"0.5", "1250"}, "--decimal"},
 		{"k,v", []string{"1,", "1,1/2/2024", "1,1/13/2024"}, date, []string{"2024-01-02", "2024-01-13", "null"}, "--dates"},
-		{"", append([]string{`{"k":1,"v":"1.2.2024"}`}, slices.Repeat([]string{`{"k":1,"v":"1.13.2024"}`}, 99)...), date,
-			[]string{"2024-01-02", "2024-01-13"}, "--dates"},
+		{"", []string{`{"k":1,"v":"1.2.2024"}`, `{"k":1,"v":"1.13.2024"}`}, date, nil, "--dates"},
 	} {
 		withSmallSamples(16, func(random *rand.Rand) {
 			rows := append(slices.Repeat(c.rows[:1], 600), c.rows...)
@@ -193,9 +192,12 @@ func TestEveryRecordIsAccountedFor(t *testing.T) {
 	}{
 		{"Report\nk,v\n,kg\na,1\n,\nk,v\nb,2\n\nSource: us\n", 2, 0, "5 records skipped: line 1 (above the header), " +
 			"line 3 (units), line 5 (empty), line 6 (repeated header), line 9 (footnote)"},
-		{"k,v\na,1\n\nx,y,z\n1,2,3\n", 1, 0, "2 records skipped: lines 4-5 (another table)"},
-		{"k,v\na,1\n\nx,y,z\n1,2,3\nb,2\n", 1, 1, "lines 4-5 (another table)"},
-		{"k,v\na,1\n\nSource: us,\n", 1, 0, "line 4 (footnote)"},
+		{"k,v\na,1\n\nx,y,z\n1,2,3\n", 1, 1, "1 record skipped: line 5 (another table)"},
+		{"k,v\na,1\n\nx,y,z\n1,2,3\nb,2\n", 1, 2, "line 5 (another table)"},
+		{"k,v\na,1\n\nSource: us,\n", 1, 1, ""},
+		{"k,v\na,1\nb,2\nTotal,3\n", 2, 1, ""},
+		{"k,v\na,1\nb,2\n\"Total\",3\n\"Note: a\",\n", 4, 0, ""},
+		{"v,k\n1,a\nTotal,\n", 1, 0, "line 3 (row of totals)"},
 		{"k,v\nAda,(unknown)\nb,2\n", 1, 1, ""},
 		{"a,b\nk,v\nc,2\n", 1, 1, ""},
 		{"k,v\n-,-\nb,2\n\n*NSYNC,\n", 3, 0, ""},

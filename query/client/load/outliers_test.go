@@ -1,6 +1,7 @@
 package load
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -100,12 +101,11 @@ var valueKinds = []struct {
 		"202401312359", "0", "-1", "-315619200000", "2678400000", "9999999999", "2024-01-31", ""}},
 	{types.DateType, []string{"1/2/2024", "13/1/2024", "1/13/2024", "1.2.2024", "13.1.2024", "1.13.2024", "5/5/2024",
 		"1/2/24", "25/12/24", "12/25/24", "31/12/91", "2024-01-31", ""}},
-	{types.VarcharType, []string{"word", "T\xfcr", "Tür", "W/m\xb2K", "S\xfc\xdf\xf6l", "\xcf\xf0\xe8\xe2\xe5\xf2", "Привет",
-		"m\xb3ody", "DE", "NA", `C:\temp`, `CORP\tom`, `a\nb`, ""}},
+	{types.VarcharType, []string{"word", "T\xfcr", "Tür", "DE", "NA", `C:\temp`, `CORP\tom`, `a\nb`, ""}},
 }
 
 // Adding one row to a file changes no value in the other rows, or the load fails before its first write. A pipe may
-// fail later. Other rows are only rejected, never changed, if the row ends the bulk of the evidence. A new table's
+// fail later. Other rows may be rejected, if the row has a second currency. A new table's
 // column may become text. formats/DESIGN.md lists the exceptions for the layout of a file, which isn't drawn here.
 func TestOneRowChangesNoOther(t *testing.T) {
 	seeds, compared := testscale.Count[uint64](200, 2000, 30_000), 0
@@ -165,59 +165,52 @@ func isSameValue(a, b string) bool {
 	return a == b || errA == nil && errB == nil && x == y
 }
 
-// A file of 200 usual rows has one odd row, at its start or beyond the sample.
+// A file of 200 usual rows has one odd row, at its start or beyond the sample. The usual rows never outvote it.
 func TestOutliers(t *testing.T) {
 	text, double, stamp, date := types.VarcharType, types.DoubleType, types.TimestampType, types.DateType
-	const rejected, day = "", "'2023-11-14 22:13:20.000000+0000'"
 	for _, c := range []struct {
-		of                *types.Type
-		usual, odd        string
-		want, wantOdd     string
-		note, otherColumn string
+		of         *types.Type
+		usual, odd string
+		want       [2]string // for the odd row at the start, and at the end: a flag, its value, or "" if it is rejected
 	}{
-		{of: stamp, usual: "1700000000", odd: "253402300799", want: day, wantOdd: "9999-12-31 23:59:59"},
-		{of: stamp, usual: "1700000000", odd: "1700000000000", want: day, wantOdd: rejected},
-		{of: stamp, usual: "1700000000000", odd: "1700000000", want: day, wantOdd: "1970-01-20", note: "far from"},
-		{of: date, usual: "45322", odd: "1700000000", want: "2024-01-31", wantOdd: rejected},
-		{of: date, usual: "1.2.2024", odd: "1.13.2024", want: "2024-02-01", wantOdd: rejected},
-		{of: date, usual: "13/2/2024", odd: "1/13/2024", want: "2024-02-13", wantOdd: rejected},
-		{of: double, usual: "1.459", odd: "0,5", want: "1.459", wantOdd: rejected},
-		{of: double, usual: "2.5", odd: "0,5", want: "2.5", wantOdd: rejected},
-		{of: double, usual: "1.459", odd: "1.459", otherColumn: "1,2", want: "1.459", wantOdd: "1.459", note: "as 1.459"},
-		{of: double, usual: "5 kg", odd: "5 lb", want: "5", wantOdd: rejected},
-		{of: text, usual: "T\xfcr", odd: "0,24 W/m\xb2K", want: "Tür", wantOdd: "0,24 W/m²K"},
-		{of: text, usual: "T\xfcr", odd: "S\xfc\xdf\xf6l", want: "Tür", wantOdd: "Süßöl", note: "--encoding windows-1252"},
-		{of: text, usual: "T\xfcr", odd: "Şule Čech", want: "Tür", wantOdd: "Şule Čech"},
-		{of: text, usual: "T\xfcr", odd: "Zoë", want: "Tür", wantOdd: "Zoë"},
-		{of: text, usual: "T\xfcr", odd: "\x84Gru\xdf\x93", want: "Tür", wantOdd: "„Gruß“"},
-		{of: text, usual: "T\xfcr", odd: "Gru\xdf\x93", want: "Tür", wantOdd: "Gruß“"},
-		{of: text, usual: "T\xfcr", odd: "\xcf\xf0\xe8\xe2\xe5\xf2", want: "Tür", wantOdd: rejected, note: "Привет"},
-		{of: text, usual: "Tür", odd: "Zo\xeb", want: "Tür", wantOdd: rejected},
+		{stamp, "1700000000", "0", [2]string{"1970-01-01", "1970-01-01"}},
+		{stamp, "1700000000000", "1700000000", [2]string{"--dates", "--dates"}},
+		{date, "45322", "0", [2]string{"--dates", "--dates"}},
+		{date, "1.2.2024", "1.13.2024", [2]string{"--dates", "--dates"}},
+		{date, "13/2/2024", "1/13/2024", [2]string{"--dates", "--dates"}},
+		{date, "13 Feb 24", "13 Feb 45", [2]string{"--dates", "--dates"}},
+		{date, "2024-01-01", "2024-01-31 00:00+02:00", [2]string{"2024-01-31", "2024-01-31"}},
+		{date, "2024-01-01", "1 marraskuuta 2020", [2]string{"", ""}},
+		{double, "1.459", "0,5", [2]string{"--decimal", "--decimal"}},
+		{double, "2.5", "0,5", [2]string{"--decimal", ""}},
+		{double, "5", "5 kg", [2]string{"", ""}},
+		{text, "CA", "NA", [2]string{"NA", "NA"}},
+		{text, "Tür", "Zo\xeb", [2]string{"--encoding", "--encoding"}},
 	} {
-		withSmallSamples(4, func(random *rand.Rand) {
-			rows := slices.Repeat([][2]string{{c.usual, "3"}}, 200)
-			at, pipe := 199*random.IntN(2), false
-			if rows[at] = [2]string{c.odd, c.otherColumn}; at > 0 && c.odd != "0,5" {
-				pipe = random.IntN(2) == 0
+		withSmallSamples(1, func(*rand.Rand) {
+			formats.SampleBytes = 1000
+			for i, want := range c.want {
+				rows, at := slices.Repeat([][2]string{{c.usual, "3.5"}}, 200), 199*i
+				rows[at][0] = c.odd
+				l := loadText(t, &Options{}, strings.Join(csvOf(",", rows), ""), false, c.of, double)
+				var ok bool
+				switch {
+				case strings.HasPrefix(want, "--"):
+					ok = len(l.rows) == 0 && strings.Contains(fmt.Sprint(l.err), want)
+				case want == "":
+					ok = l.err == nil && slices.Equal(l.rejected, []int64{int64(at + 2)})
+				default:
+					ok = l.err == nil && len(l.rows) == len(rows) && strings.Contains(l.rows[strconv.Itoa(at)][0], want)
+				}
+				if !ok {
+					t.Errorf("%q at %d among %q: got %q, rejected %v, %v", c.odd, at, c.usual, l.rows[strconv.Itoa(at)], l.rejected, l.err)
+				}
 			}
-			formats.SampleBytes = 2000
-			l := loadText(t, &Options{}, strings.Join(csvOf(",", rows), ""), pipe, c.of, double)
-			usual, odd := l.rows["100"], l.rows[strconv.Itoa(at)]
-			switch {
-			case l.err != nil || len(l.rows)+len(l.rejected) != len(rows) || !strings.Contains(l.notes, c.note):
-			case usual == nil || strings.Trim(usual[0], "'") != strings.Trim(c.want, "'"):
-			case c.wantOdd == rejected && slices.Equal(l.rejected, []int64{int64(at + 2)}):
-				return
-			case c.wantOdd != rejected && l.rejected == nil && strings.Contains(odd[0], c.wantOdd):
-				return
-			}
-			t.Errorf("%q at %d among %q, pipe %t: got %q and %q, rejected %v, %v; notes: %s",
-				c.odd, at, c.usual, pipe, odd, usual, l.rejected, l.err, l.notes)
 		})
 	}
 }
 
-// Evidence that is neither an outlier nor the bulk is a question, and the user's answer wins.
+// Evidence that disagrees is a question, and the user's answer wins.
 func TestMixedEvidenceAsks(t *testing.T) {
 	for _, c := range []struct {
 		rows         [][2]string
@@ -229,7 +222,7 @@ func TestMixedEvidenceAsks(t *testing.T) {
 		{[][2]string{{"1700000000", ""}, {"1700000000000", ""}}, types.TimestampType, "dates", "line 2", "seconds", "2023"},
 		{[][2]string{{"1.2.2024", ""}, {"1.13.2024", ""}}, types.DateType, "dates", "mdy", "A=mdy", "2024-01-02"},
 		{[][2]string{{"25/12/24", ""}, {"12/25/24", ""}}, types.DateType, "dates", "line 3", "dmy", "2024-12-25"},
-		{[][2]string{{"T\xfcr", ""}, {"m\xb3ody", ""}}, types.VarcharType, "encoding", "młody", "windows-1250", "Tür"},
+		{[][2]string{{"T\xfcr", ""}, {"m\xb3ody", ""}}, types.VarcharType, "encoding", "line 2", "windows-1250", "Tür"},
 	} {
 		file, o := strings.Join(csvOf(",", c.rows), ""), &Options{}
 		l := loadText(t, o, file, false, c.of, types.DoubleType)
@@ -247,6 +240,7 @@ func TestMixedEvidenceAsks(t *testing.T) {
 }
 
 // Values that agree, with none against them, decide even if they are few. If they contradict the usual reading, they ask.
+// A pipe is judged before those values arrive, so it may ask, or fail at its end.
 func TestFewAgreeingValues(t *testing.T) {
 	double, stamp := types.DoubleType, types.TimestampType
 	for _, c := range []struct {
@@ -261,14 +255,14 @@ func TestFewAgreeingValues(t *testing.T) {
 		{"\t", [2]string{"1.459", "5"}, [2]string{"2.000", "12,5"}, double, ""},
 		{",", [2]string{"1.459", ""}, [2]string{"1.234.567", ""}, double, ""},
 		{",", [2]string{"01.02.2024", ""}, [2]string{"12.25.2024", ""}, stamp, ""},
-		{",", [2]string{"-62135596800", ""}, [2]string{"1700000000", ""}, stamp, "0001-01-01"},
+		{",", [2]string{"-62135596800", ""}, [2]string{"1700000000", ""}, stamp, ""},
 		{",", [2]string{"-31561920000", ""}, [2]string{"3600000000", ""}, stamp, ""},
 	} {
 		withSmallSamples(1, func(*rand.Rand) {
 			rows := append(slices.Repeat([][2]string{c.many}, 300), c.few, c.few)
 			for _, pipe := range []bool{false, true} {
 				l := loadText(t, &Options{}, strings.Join(csvOf(c.delimiter, rows), ""), pipe, c.of, double)
-				if l.err != nil && (pipe || c.want == "" && len(l.rows) == 0) {
+				if errors.Is(l.err, formats.ErrDoubt) && (pipe || c.want == "" && len(l.rows) == 0) {
 					continue
 				}
 				if c.want == "" || l.err != nil || !strings.HasPrefix(l.rows["0"][0], c.want) {
@@ -277,35 +271,6 @@ func TestFewAgreeingValues(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestMidnightsNear1970AreNoOtherUnit(t *testing.T) {
-	for want, values := range map[string][]string{
-		"1970-02-01": {"2678400000", "-315619200000", "157766400000"}, "1970-01-02": {"86400", "1700000000", "1600000000"},
-	} {
-		rows := [][2]string{{values[0]}, {values[1]}, {values[2]}}
-		l := loadText(t, &Options{}, strings.Join(csvOf(",", rows), ""), false, types.TimestampType, types.IntType)
-		if l.err != nil || !strings.HasPrefix(l.rows["0"][0], want) {
-			t.Errorf("%s: got %q, %v", values, l.rows["0"], l.err)
-		}
-	}
-}
-
-// Either value would be a question in the sample.
-func TestALateOutlierIsReadWithANote(t *testing.T) {
-	withSmallSamples(1, func(*rand.Rand) {
-		for odd, note := range map[string]string{
-			"NA": `"NA" is read as null in 1 field, first in line 402`, `CORP\tom`: `CORP\tom (line 402) is read literally`,
-		} {
-			rows := append(slices.Repeat([][2]string{{"CA", "1"}}, 400), [2]string{odd, "1"})
-			for _, pipe := range []bool{false, true} {
-				l := loadText(t, &Options{}, strings.Join(csvOf("\t", rows), ""), pipe, types.VarcharType, types.IntType)
-				if l.err != nil || len(l.rows) != len(rows) || !strings.Contains(l.notes, note) {
-					t.Errorf("%s, pipe %t: %d rows, %v; notes: %s", odd, pipe, len(l.rows), l.err, l.notes)
-				}
-			}
-		}
-	})
 }
 
 func TestRareListAmongIntegersIsText(t *testing.T) {

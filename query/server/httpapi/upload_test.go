@@ -49,9 +49,10 @@ func TestUploadObeysItsMediaType(t *testing.T) {
 		{"", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "čaj"},
 		{"&encoding=windows-1252", "text/csv; charset=windows-1250", "k,v\na,\xe8aj\n", "èaj"},
 		{"", "text/csv; charset=windows-1252", "k,v\na,m\xb3h\n", "m³h"},
-		{"", "text/csv; charset=ISO-8859-1", "k,v\na,\xcc\xee\xf1\xea\xe2\xe0\n", "windows-1251"},
-		{"", "text/plain; charset=ISO-8859-1", "k,v\na,Zoë\n", "Zoë"}, // a library's default label
-		{"", "text/plain; charset=UTF-8", "k,v\na,Zo\xeb\n", "Zoë"},
+		{"", "text/csv; charset=ISO-8859-1", "k,v\na,Zo\xeb\n", "Zoë"},
+		{"", "text/plain; charset=ISO-8859-1", "\uFEFFk,v\na,Zoë\n", "Zoë"},
+		{"", "text/plain; charset=UTF-8", "k,v\na,Zo\xeb\n", "line 2 is not valid UTF-8"},
+		{"", "text/csv; charset=klingon", "k,v\na,b\n", "unknown encoding"},
 		{"", "text/csv; header=absent", "k,v\n", `"'k'","'v'"`},
 		{"&columns=k,v", "text/csv; header=present", "x,y\na,b\n", `"rows":[["'a'"`},
 	} {
