@@ -177,11 +177,6 @@ func filesAndHost(args []string) (files []string, host string) {
 	return args[:last], args[last]
 }
 
-func isFolder(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
-}
-
 func looksLikeFile(arg string) bool {
 	if info, err := os.Stat(arg); err == nil && !info.IsDir() || strings.ContainsAny(arg, `/\`) {
 		return true

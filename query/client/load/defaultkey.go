@@ -123,7 +123,7 @@ func (l *loader) giveKeys(ctx context.Context) {
 		lacking := slices.DeleteFunc(slices.Clone(rows), func(w *row) bool { return !w.unset[marker] || w.null[marker] })
 		err = cmp.Or(err, l.generate(ctx, lacking, marker))
 		for _, w := range lacking {
-			w.null[marker] = true
+			w.null[marker] = l.o.Resume // An earlier run may have written another value, so isStored ignores this one.
 		}
 	}
 	if err != nil {

@@ -53,6 +53,9 @@ func (s *statement) digest(w *row) (d digest) {
 // is the index of a file above the lineBits of a line.
 const keyBuckets, entryBytes, lineBits = 256, 24, 40
 
+// Without room for the file, a bucket keeps up to spareEntries in memory, which is 192 MiB for all.
+const spareEntries = 32 << 10
+
 var (
 	blockEntries = sizes.Vary("load.blockEntries", 2048, 1)  // of a bucket, in memory; 12 MiB for all
 	comparedKeys = sizes.Vary("load.comparedKeys", 1<<20, 4) // in memory at a time
@@ -69,7 +72,8 @@ type keySet struct {
 	blocks [keyBuckets][]int64 // offsets in file
 	file   formats.SpoolFile
 	size   int64
-	err    error
+	noRoom error // the file takes no more blocks
+	err    error // entries are lost
 }
 
 // fit lowers a count of things, so that they take at most a sixteenth of the request's memory.
@@ -96,14 +100,18 @@ func (k *keySet) add(key, values uint64, file int, line int64) {
 	if len(*tail) < k.blockBytes() {
 		return
 	}
-	if k.file == nil && k.err == nil {
-		k.file, k.err = k.spool.CreateOptional()
+	if k.file == nil && k.noRoom == nil {
+		k.file, k.noRoom = k.spool.CreateOptional()
 	}
-	if k.err == nil {
-		_, k.err = k.file.Write(*tail)
+	if k.noRoom == nil {
+		_, k.noRoom = k.file.Write(*tail)
+	}
+	if k.noRoom == nil {
 		k.blocks[key>>56] = append(k.blocks[key>>56], k.size)
+		*tail, k.size = (*tail)[:0], k.size+int64(len(*tail))
+	} else if len(*tail) > entryBytes*k.fit(spareEntries, entryBytes*keyBuckets) {
+		*tail, k.err = nil, k.noRoom
 	}
-	*tail, k.size = (*tail)[:0], k.size+int64(len(*tail))
 }
 
 // conflicts counts the lines that differ from the last line with their key. It returns the first of them and that line.

@@ -417,15 +417,15 @@ func (l *loader) beginSource(all []column, made *design, hiddenKey string) (colu
 		all = all[:len(all)-1]
 		l.file.KeepNullRows()
 	}
-	columns, header, err = l.source.begin(all)
-	switch {
-	case err != nil:
-	case l.drawsKey:
-		columns = l.source.extend(column{name: hiddenKey, kind: "partition_key"})
-	case made != nil && made.number != "":
-		columns = l.source.extend(column{name: made.number, kind: "partition_key"})
+	if columns, header, err = l.source.begin(all); err != nil || !l.drawsKey && (made == nil || made.number == "") {
+		return columns, header, err
 	}
-	return columns, header, err
+	if made != nil {
+		hiddenKey = made.number
+	}
+	columns = slices.Clone(l.source.extend(column{name: hiddenKey, kind: "regular"})) // The source accepts rows without it.
+	columns[len(columns)-1].kind = "partition_key"
+	return columns, header, nil
 }
 
 // prepareOn does on one connection what prepare says.
