@@ -116,20 +116,13 @@ func TestGeneratedKeysReplaceNoRow(t *testing.T) {
 	}
 }
 
-func TestCreateSkipsOnlyTotalsThatAddUp(t *testing.T) {
+func TestCreateRejectsTotalsThatCouldBeRows(t *testing.T) {
 	db := nodetest.Start(t)
-	for rejects, last := range []string{"Total,,0.3", "Total,,0.4"} {
-		o := load.Options{Hosts: db.Hosts(), Table: fmt.Sprint("k.t", rejects), Create: true}
+	for i, last := range []string{"Total,,0.3", "Total,all,0.3", "\nTotal,,7"} {
+		o := load.Options{Hosts: db.Hosts(), Table: fmt.Sprint("k.t", i), Create: true}
 		s := loadLossily(t, o, "firm,city,share\nShell,London,0.1\nEni,Rome,0.2\n"+last+"\n", func() {})
-		if s.Rows != 2 || s.Rejects != int64(rejects) || s.Skipped != 1-s.Rejects {
-			t.Errorf("%s: %s", last, s)
-		}
-	}
-	for i, rows := range []string{"a,x,10%\nb,y,90%\nTotal,,100%", "a,x,4\nb,y,-4\nTotal,,0", "a,x,60\nb,y,41\nTotal,,100",
-		"a,x,1\nb,y,2\n\nTotal,,7"} {
-		o := load.Options{Hosts: db.Hosts(), Table: fmt.Sprint("k.u", i), Create: true}
-		if s := loadLossily(t, o, "firm,city,share\n"+rows+"\n", func() {}); s.Rows != 2 || s.Skipped != 1 {
-			t.Errorf("%q: %s", rows, s)
+		if s.Rows != 2 || s.Rejects != 1 || s.Skipped != 0 {
+			t.Errorf("%q: %s", last, s)
 		}
 	}
 }

@@ -20,8 +20,8 @@ type Aside struct {
 const maxHeld, maxHeldBytes = 256, 4 << 10
 
 var (
-	// unitText matches a text in brackets, a rule of dashes, a rate, and the symbols of common units.
-	unitText = regexp.MustCompile(`^([(\[].*[)\]]|[-–—=]{2,}|\pL{1,3}/\pL{1,2}[²³]?|[%$€£¥]|USD|EUR|GBP|CHF|JPY|` +
+	// unitText matches a text in brackets, dashes, a rate, and the symbols of common units.
+	unitText = regexp.MustCompile(`^([(\[].*[)\]]|[-–—=]+|\pL{1,3}/\pL{1,2}[²³]?|[%$€£¥]|USD|EUR|GBP|CHF|JPY|` +
 		`[kmµc]?[gmsl][²³]?|lbs?|oz|h|min|sec|°[CF]?|K|[km]?[VWA]|kWh|[kMG]?Hz|hPa|bar|ppm|mph|pcs?)$`)
 	// footnoteMark matches the usual beginnings of footnotes, and the count of rows that psql and cqlsh print.
 	footnoteMark = regexp.MustCompile(`(?i)^([*†‡§©¹²³#]+ |[(\[]?\w[)\]] |\(\d+ rows?\)$|` +

@@ -142,7 +142,7 @@ func (f *File) sniff() error {
 			escapes = append(escapes, EscapeBackslash)
 		}
 	}
-	best, crowded := fit{score: -1}, false
+	best, rival, crowded := fit{score: -1}, fit{}, false
 	for _, escape := range escapes {
 		if best.flawless { // The rows are valid as they stand.
 			break
@@ -155,6 +155,8 @@ func (f *File) sniff() error {
 				c := f.try(text, Dialect{delimiter, escape, after, f.o.Quote})
 				if crowded = crowded || c.crowded; c.score > best.score {
 					best = c
+				} else if c.flawless && c.score == best.score && delimiter != best.Delimiter {
+					rival = c
 				}
 			}
 		}
@@ -162,11 +164,14 @@ func (f *File) sniff() error {
 	if crowded && !best.divided {
 		return fmt.Errorf("%w: at its beginning, %s: check the line endings, or pass --delimiter", ErrInput, tooManyFields)
 	}
+	if f.o.Known == nil && rival.flawless && rival.score == best.score {
+		return &Doubt{"two delimiters divide all its rows alike", []Choice{delimiterChoice(best), delimiterChoice(rival)}}
+	}
 	if best.Spaced {
 		f.note("the spaces after each delimiter are dropped; --keep-spaces keeps them")
 	}
 	best, err := f.trySingleQuotes(text, best)
-	if err == nil && !best.divided {
+	if err == nil {
 		err = f.checkOneColumn(text, best)
 	}
 	f.dialect, f.strict = best.Dialect, best.strict
@@ -179,12 +184,24 @@ func (f *File) sniff() error {
 // otherDelimiters are not detected, because texts have them too.
 var otherDelimiters = []string{" ", "::", ":", "^", "~", "\x01", "\x1f", ",", ";", "|"}
 
-// checkOneColumn doubts that a file has one column if another delimiter divides all its lines alike.
-func (f *File) checkOneColumn(text []byte, one fit) error {
+func delimiterChoice(c fit) Choice {
+	return Choice{"delimiter", strings.Replace(string(c.Delimiter), "\t", "tab", 1), "that separates the fields"}
+}
+
+// checkOneColumn doubts that a file has one column if another delimiter divides all its lines alike. It doubts that a
+// file has several if it is a name above numbers with commas.
+func (f *File) checkOneColumn(text []byte, best fit) error {
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
-	named := len(f.o.Columns) > 0 || f.o.Known != nil && (f.o.Header != HeaderAuto || one.named > 0)
-	if named || f.o.Delimiter != 0 || f.o.Format == TSV || len(lines) < 2 || one.quoted > 0 && one.plain == 0 || kindOf(lines[0]).isValue() {
+	named := len(f.o.Columns) > 0 || f.o.Known != nil && (f.o.Header != HeaderAuto || best.named > 0)
+	if named || f.o.Delimiter != 0 || f.o.Format == TSV || len(lines) < 2 || best.plain == 0 || kindOf(lines[0]).isValue() {
 		return nil
+	}
+	whole := Choice{"delimiter", "tab", "the file has one column"}
+	if best.divided {
+		if strings.Contains(lines[0], ",") || slices.ContainsFunc(lines[1:], func(line string) bool { return kindOf(line) == kindWord }) {
+			return nil
+		}
+		return &Doubt{"the commas below line 1 may belong to numbers", []Choice{whole, delimiterChoice(best)}}
 	}
 	for _, delimiter := range otherDelimiters {
 		width := func(line string) int {
@@ -198,7 +215,6 @@ func (f *File) checkOneColumn(text []byte, one fit) error {
 			continue
 		}
 		question := fmt.Sprintf("the delimiter is unknown, but %q divides each line into %d fields", delimiter, n)
-		whole := Choice{"delimiter", "tab", "the file has one column"}
 		if len(delimiter) > 1 {
 			return &Doubt{question + " (--delimiter takes one character, so replace it in the file)", []Choice{whole}}
 		}

@@ -280,7 +280,7 @@ func (d *Doubt) Error() string {
 	texts := make([]string, len(d.Choices))
 	for i, c := range d.Choices {
 		value := c.Value
-		if len(value) == 1 && !isPlain(value) { // The shell requires quotes around a sign.
+		if len(value) == 1 && !strings.ContainsAny(value, ".,0123456789") { // The shell requires quotes around most signs.
 			value = strconv.Quote(value)
 		}
 		texts[i] = fmt.Sprintf("--%s %s if %s", c.Option, value, c.Meaning)

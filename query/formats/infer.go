@@ -138,7 +138,8 @@ func (g *Guess) hasTruths() bool {
 	return slices.Contains(truthPairs, g.truths)
 }
 
-// isDate accepts what is a day of the calendar in some order. 1.2.10 is a version, unless the user names its column.
+// isDate accepts what is a day of the calendar in some order. 1.2.10 and 2024.1.2 are versions, unless the user names
+// their column.
 func (g *Guess) isDate(text string) bool {
 	if len(text) > len(time.DateTime) {
 		g.Fraction = max(g.Fraction, len(fractionOf(text)))
@@ -150,7 +151,8 @@ func (g *Guess) isDate(text string) bool {
 		}
 	}
 	m, ok := parseMoment(text)
-	isVersion := m.short && m.order == "" && len(text) < len("01.02.03") && !strings.Contains(text, "/")
+	isVersion := m.short && m.order == "" && len(text) < len("01.02.03") && !strings.Contains(text, "/") ||
+		m.dots && m.order == YMD && len(text) < len(time.DateOnly)
 	if !ok || isVersion && g.given.Dates[g.Name] == "" {
 		return false
 	}

@@ -25,7 +25,7 @@ type numberGuess struct {
 	amounts   bool      // a number has a fraction, thousands or a currency
 	codes     bool      // a value is a number only among amounts: (1), 5-, 1E-5
 	largest   [2]uint64 // of the integers; a negative one counts as its complement
-	listless  bool      // a number with a decimal comma cannot be a list of integers
+	listless  bool      // the commas separate no lists of integers: see shareDecimal
 	file      marks     // what the file's numbers prove, if they are no lists
 	delimiter byte
 }
@@ -70,10 +70,9 @@ func (n *numberGuess) add(text string) bool {
 // integerPair matches what may be a number with a decimal comma, or two integers.
 var integerPair = regexp.MustCompile(`^\d+,(0|[1-9]\d*)$`)
 
-// mayBeLists reports whether nothing shows that the column's commas are decimal separators: neither one of its values,
-// nor the file's delimiter or other columns.
+// mayBeLists reports whether nothing shows that the column's commas are decimal separators.
 func (n *numberGuess) mayBeLists(given byte) bool {
-	return given == 0 && n.commas.n > 0 && !n.listless && n.file.only() != ','
+	return given == 0 && n.commas.n > 0 && !n.listless
 }
 
 // addExponent accepts 1.5E3 and 1e-05, but not the code 12E4.
@@ -139,17 +138,24 @@ func (n *numberGuess) columnType(given byte) *types.Type {
 	return types.DoubleType
 }
 
-// shareDecimal tells each column which decimal separators the file has. A pair such as 2,4 counts only between
-// semicolons, which programs choose where the comma is the decimal separator.
+// shareDecimal tells each column which decimal separators the file has. Pairs such as 2,4 are numbers if another column
+// proves that. They also are where they make up most of a column between semicolons, which programs choose where the
+// comma is the decimal separator.
 func shareDecimal(columns []*Guess, delimiter byte) {
 	var file marks
-	for _, g := range columns {
-		n := &g.numbers
-		if g.might&(aNumber|anAddress) == aNumber && (n.commas.n == 0 || n.points.n == 0 && (n.listless || delimiter == ';')) {
-			file.add(&n.numberEvidence)
+	for range 2 { // The first round finds the columns that prove their own separator.
+		commaFile := file.only() == ','
+		for _, g := range columns {
+			n := &g.numbers
+			n.listless = n.listless || commaFile || delimiter == ';' && g.hasMostlyCommas()
+			if g.might&(aNumber|anAddress) == aNumber && (n.commas.n == 0 || n.points.n == 0 && n.listless) {
+				file.add(&n.numberEvidence)
+			}
 		}
 	}
 	for _, g := range columns {
 		g.numbers.file, g.numbers.delimiter = file, delimiter
 	}
 }
+
+func (g *Guess) hasMostlyCommas() bool { return 2*g.numbers.commas.n >= g.values }

@@ -12,7 +12,7 @@ import (
 
 // Survey is what all values of a file say about a table for it.
 type Survey struct {
-	Columns []*Guess
+	Columns []*Guess // one without a Name is no column, but a delimiter at the end of each line
 	Rows    int64
 	Ignored int64 // records that are not among Rows, because they are malformed or have totals
 
@@ -46,15 +46,25 @@ func (f *File) Survey(given Given) (*Survey, error) {
 		return nil, err
 	}
 	shareDecimal(s.Columns, f.dialect.Delimiter)
+	return s, s.explain(f)
+}
+
+// explain notes the columns that stay text for want of a flag. A column of little else than pairs is a question.
+func (s *Survey) explain(f *File) error {
 	for _, g := range s.Columns {
-		if g.values > 0 && g.might&aDate != 0 && g.lacksCentury() {
+		switch n := &g.numbers; {
+		case g.might&aDate != 0 && g.lacksCentury():
 			f.note("%s is kept as text, because its years have two digits: to read them as dates, pass their order "+
 				"and the first of their hundred years, such as --dates mdy-1950", g.Name)
-		} else if g.numbers.mayBeLists(given.Decimal) && g.might&aNumber != 0 {
-			f.note("%s is kept as text, because %s may be a list: --decimal , reads it as a number", g.Name, g.numbers.commas.first[0].Text)
+		case g.might&aNumber == 0 || n.points.n > 0 || !n.mayBeLists(s.given.Decimal):
+		case g.hasMostlyCommas() && n.file.point == 0:
+			return &Doubt{fmt.Sprintf("%s: %s may be a number or a list", g.Name, n.commas.first[0].Text),
+				[]Choice{{"decimal", ",", "it is a number"}, {"decimal", ".", "it is to stay text"}}}
+		default:
+			f.note("%s is kept as text, because %s may be a list: --decimal , reads it as a number", g.Name, n.commas.first[0].Text)
 		}
 	}
-	return s, nil
+	return nil
 }
 
 // source gives the rows of everything, or of the sample where that is everything.
@@ -79,6 +89,11 @@ func (s *Survey) rows(f *File) error {
 		case err == io.EOF:
 			if s.Columns == nil {
 				s.Columns = guesses(f.Names, &s.room, s.given)
+			}
+			for _, g := range s.Columns[len(s.Columns)-f.unnamed:] {
+				if g.values == 0 { // Each line merely ends in a delimiter.
+					g.Name = ""
+				}
 			}
 			return nil
 		case err != nil:

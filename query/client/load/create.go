@@ -69,7 +69,8 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 		}
 	}
 	if f.Format != formats.NDJSON {
-		f.Names = names
+		f.Names = slices.Clone(names)
+		names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
 	}
 	return d, l.completeDesign(ctx, conn, f, d, names)
 }
