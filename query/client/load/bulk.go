@@ -200,8 +200,8 @@ func (b *bulk) drain(ctx context.Context) error {
 
 func (b *bulk) submit(ctx context.Context) {
 	if rows := b.rows; rows > 0 {
-		records := slices.Clone(b.batch)
-		b.batch, b.rows = b.batch[:0], 0
+		records := b.batch // The rows keep it.
+		b.batch, b.rows = make([]byte, 0, len(records)*9/8), 0
 		b.sender.submit(ctx, decodeRecords(records, rows, b.sender.stmt.markers()))
 		b.sender.sorting.Add(-int64(rows))
 	}

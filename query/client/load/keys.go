@@ -33,7 +33,10 @@ func (s *statement) digest(w *row) (d digest) {
 				value, s.scratch = key, key
 			}
 		}
-		hash := xxhash.Sum64(value) * (xxhash.Sum64String(c.name) | 1)
+		if c.salt == 0 {
+			c.salt = xxhash.Sum64String(c.name) | 1
+		}
+		hash := xxhash.Sum64(value) * c.salt
 		switch {
 		case c.kind == "regular":
 			d.values += hash
@@ -83,9 +86,6 @@ func (k *keySet) fit(count int, bytesEach int64) int {
 
 // isFirst records a key. It returns false if the key may have been recorded before.
 func (k *keySet) isFirst(key uint64) bool {
-	if k.filter == nil {
-		k.filter = make([]uint64, k.fit(filterWords, 8))
-	}
 	word, bits := &k.filter[key>>24%uint64(len(k.filter))], uint64(1)<<(key>>12&63)|1<<(key>>18&63)
 	first := *word&bits != bits
 	*word |= bits

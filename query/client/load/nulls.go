@@ -35,6 +35,9 @@ func (l *loader) bindNulls(w *row, d digest) {
 		return
 	}
 	fresh := l.empty && l.in.Size > 0 && !l.o.Resume
+	if fresh && l.keys.filter == nil { // A small filter stays in the CPU's cache.
+		l.keys.filter = make([]uint64, l.keys.fit(min(filterWords, len(l.files)*int(l.in.Size/32+1)), 8))
+	}
 	newRow := fresh && l.keys.isFirst(d.key) || l.addsOnly()
 	newPartition := fresh && d.hasStatics && l.keys.isFirst(^d.partition)
 	for i, null := range w.null {

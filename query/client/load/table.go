@@ -21,6 +21,7 @@ type column struct {
 	position int32
 	unique   bool // it is part of a unique index
 	sqlType  string
+	salt     uint64 // of its values' hashes
 }
 
 // optionalClustering is the kind of a clustering column that a row may lack: see allowKeyPrefixes.
