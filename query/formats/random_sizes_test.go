@@ -8,5 +8,5 @@ import (
 
 func TestWithRandomSizes(t *testing.T) {
 	sizetest.Rerun(t, 2, "TestPeople", "TestWorkbook", "TestParquet", "TestCSVRoundTrip", "TestObjects",
-		"TestProseBeyondTheSample", "TestParquetSamples", "TestParquetKeepsTypes", "TestCodePages", "TestLateEncoding")
+		"TestProseBeyondTheSample", "TestParquetSamples", "TestParquetKeepsTypes", "TestOtherBytesAreRefusedWhenTheFileIsOpened")
 }

@@ -140,6 +140,8 @@ func (r *Rows) Read() (*Record, error) {
 			return r.release(rec), nil
 		case strings.TrimSpace(rec.Fields[0]) == "" && blank(rec) && !r.isNullRow(rec):
 			r.skipBlank(rec)
+		case rec.Line == r.file.unitsLine && r.file.o.Known == nil && strings.Trim(strings.Join(rec.Fields, ""), "- ") == "":
+			r.Skip(rec, "units") // A new table would get a row of nulls.
 		case rec.AfterBlank && rec.Raw == r.file.Header && rec.Raw != "":
 			r.Skip(rec, "repeated header")
 		default:

@@ -93,6 +93,7 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"words in the first row are no units", "region,2023,2024\nsouth,closed,closed\nnorth,1,2\n", "",
 		"region text,2023 text,2024 text|'south','closed','closed'|'north','1','2'", ""},
 	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", ""},
+	{"dashes for units", "name,mass\n,-\nAda,5\n", "", "name text,mass int|'Ada',5", ""},
 	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
 	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
 	{"no header", "1,Ada\n2,Bo\n", "", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", "the file has no header"},
