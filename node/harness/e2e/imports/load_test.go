@@ -260,3 +260,33 @@ func TestLoadCreates(t *testing.T) {
 		}
 	}
 }
+
+// A folder has a repeated key and two bad lines, at which the first load stops.
+func TestLoadResumesAFolder(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	n := e2e.StartCluster(t, 1).Nodes[0]
+	e2e.Exec(t, e2e.Dial(t, n), "CREATE KEYSPACE l")
+	table := newLoadTable(t, n, "t")
+	file := e2e.WriteFile(t, "a.csv", []byte("k,v,note\n1,2,tea\n"))
+	second := filepath.Join(filepath.Dir(file), "b.csv")
+	for _, step := range []struct {
+		lines, flags string
+		status       int
+		says         string
+	}{
+		{"x,1,a\ny,1,b\n2,3,c\n", "--max-rejects=1", 1, "--resume"},
+		{"x,1,a\ny,1,b\n2,3,c\n", "--resume --json", 2, `"rows":2,"resumed":1,"rejects":2,`},
+		{"1,,jam\n", "", 2, "--overwrite"},
+		{"1,,jam\n", "--overwrite", 0, "2 rows"},
+	} {
+		if err := os.WriteFile(second, []byte("k,v,note\n"+step.lines), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		args := append([]string{"load", filepath.Dir(file), e2e.CQLHost(n), "--table", table}, strings.Fields(step.flags)...)
+		if out, status := e2e.Run(t, nil, args...); status != step.status || !strings.Contains(out, step.says) {
+			t.Errorf("%q: status %d, want %d and %q: %s", step.flags, status, step.status, step.says, out)
+		}
+	}
+	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT k, v, note FROM "+table), []string{"1|null|jam", "2|3|c"})
+}
