@@ -261,7 +261,7 @@ func (d *drawnLoad) loadOnce(interrupt bool) (sum load.Summary, stopped bool, er
 		how = 1
 	}
 	var atKill []byte
-	link := &breakingLink{journal: journal, responses: 1 + d.IntN(1<<d.IntN(6)), atBreak: func() bool {
+	link := &breakingLink{journal: journal, counting: d.IntN(5) == 0, responses: 1 + d.IntN(1<<d.IntN(4)), atBreak: func() bool {
 		if stopped = true; how == 0 {
 			cancel()
 			return false
@@ -300,12 +300,14 @@ func (d *drawnLoad) loadRejects() {
 	}
 }
 
-// breakingLink counts the responses that arrive once a load has a journal. It may lose the last one, and all connections.
+// breakingLink counts the responses that arrive once a load has a journal, or from its first row on.
+// It may lose the last one, and all connections.
 type breakingLink struct {
 	journal string
 	atBreak func() (lose bool)
 
 	mu        sync.Mutex
+	counting  bool
 	responses int
 	broken    bool
 }
@@ -324,7 +326,7 @@ func (c breakingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	if _, statErr := os.Stat(c.link.journal); statErr == nil && n > 0 {
+	if _, statErr := os.Stat(c.link.journal); statErr == nil && n > 0 && c.link.counting {
 		if c.link.responses--; c.link.responses == 0 {
 			c.link.broken = c.link.atBreak()
 		}
@@ -337,7 +339,9 @@ func (c breakingConn) Read(b []byte) (int, error) {
 
 func (c breakingConn) Write(b []byte) (int, error) {
 	c.link.mu.Lock()
-	broken := c.link.broken
+	const opcodeAt = 4
+	op, broken := wire.Opcode(b[min(opcodeAt, len(b)-1)]), c.link.broken
+	c.link.counting = c.link.counting || op == wire.OpExecute || op == wire.OpBatch
 	if c.link.mu.Unlock(); broken {
 		return 0, net.ErrClosed
 	}

@@ -29,6 +29,9 @@ func (l *loader) addsOnly() bool {
 	return l.keepsRows() || l.drawsKey || len(l.key.markers) > 0 && !l.series
 }
 
+// meetsRows reports whether a line may replace a row that is older than its file.
+func (l *loader) meetsRows() bool { return (!l.empty || l.index > 0) && !l.addsOnly() }
+
 // bindNulls has a row's nulls written, unless the table can have no value for them to clear.
 func (l *loader) bindNulls(w *row, d digest) {
 	if l.o.SkipNulls {
@@ -76,7 +79,7 @@ func (l *loader) findMembers() error {
 			l.optional, l.members[marker] = append(l.optional, marker), true
 		}
 	}
-	if l.empty || l.addsOnly() {
+	if !l.meetsRows() {
 		return nil
 	}
 	objects, done, err := l.file.ObjectsAhead()
@@ -98,7 +101,7 @@ func (l *loader) completeObject(w *row) error {
 	for marker, known := range l.members {
 		given := !w.unset[marker] || w.null[marker]
 		switch {
-		case given && !known && !l.empty && !l.addsOnly():
+		case given && !known && l.meetsRows():
 			return fmt.Errorf("the first objects lack the member %s, so their rows have kept its old values: "+
 				"name all members with --columns, or pass --skip-nulls", l.stmt.columns[marker].name)
 		case given:

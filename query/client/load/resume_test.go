@@ -130,3 +130,21 @@ func TestAFolderLoads(t *testing.T) {
 	}
 	db.load(t, "ks.t", folder, "", "year=2024 is not a file")
 }
+
+func TestSeveralFilesAreReadAlike(t *testing.T) {
+	db, folder := startNode(t), t.TempDir()
+	db.Exec("CREATE TABLE ks.t (id int PRIMARY KEY, amount decimal)")
+	writeFile(t, filepath.Join(folder, "a.csv"), "id,amount\n1,\"1.234,50\"\n2,\"7,50\"\n")
+	writeFile(t, filepath.Join(folder, "b.csv"), "id,amount\n3,1.250\n")
+	db.load(t, "ks.t", folder, "", "--decimal")
+	db.expect(t, "SELECT id, amount FROM ks.t")
+	db.load(t, "ks.t", folder, "decimal=,", "3 rows")
+	db.expect(t, "SELECT id, amount FROM ks.t", "1|1234.50", "2|7.50", "3|1250.00")
+
+	folder = t.TempDir()
+	db.Exec("TRUNCATE ks.t")
+	writeFile(t, filepath.Join(folder, "a.json"), `{"id": 1, "amount": 5}`)
+	writeFile(t, filepath.Join(folder, "b.json"), `{"id": 1}`+"\n"+`{"id": 2, "amount": 6}`)
+	db.load(t, "ks.t", folder, "overwrite", "3 rows")
+	db.expect(t, "SELECT id, amount FROM ks.t", "1|", "2|6.00")
+}
