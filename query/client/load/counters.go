@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,7 +19,7 @@ import (
 const countersNote = "the counters are set to the file's values, and not incremented by them"
 
 // incrementTimeout is waited for before a load is resumed, because its last increments may still be applied.
-var incrementTimeout = 5 * time.Second
+const incrementTimeout = 5 * time.Second
 
 // checkCounters refuses the loads that can't set a table's counters.
 func (l *loader) checkCounters(ctx context.Context) error {
@@ -29,7 +30,7 @@ func (l *loader) checkCounters(ctx context.Context) error {
 	case l.o.TTL > 0:
 		return fmt.Errorf("%w: counters cannot have a TTL", ErrOptions)
 	case l.o.Resume && l.journal == nil:
-		return clock.Sleep(ctx, incrementTimeout)
+		return clock.Sleep(ctx, cmp.Or(l.o.Linger, incrementTimeout))
 	}
 	return nil
 }

@@ -106,15 +106,17 @@ type Options struct {
 	Snake  bool // name its columns in snake case
 	DryRun bool // write nothing; Summary.Preview shows what would be
 
-	Rejects     string       // path; default the file's with .rejects added, stdin.rejects for standard input
-	Rejected    func(Reject) // gets the rejects, one at a time, instead of the files
-	MaxRejects  int64        // more of them end the load; 0: any number
-	InFlight    int          // requests; default DefaultInFlight
-	Bytes       int          // of rows in flight; default DefaultBytes
-	Attempts    int          // of one request; default DefaultAttempts
-	BatchRows   int          // default DefaultBatchRows; 1: no batches
-	SplitFrom   int64        // bytes of a file, from which an empty ordered table is split first; default DefaultSplitFrom
-	Consistency uint16       // default LOCAL_QUORUM
+	Rejects     string        // path; default the file's with .rejects added, stdin.rejects for standard input
+	Rejected    func(Reject)  // gets the rejects, one at a time, instead of the files
+	MaxRejects  int64         // more of them end the load; 0: any number
+	InFlight    int           // requests; default DefaultInFlight
+	Bytes       int           // of rows in flight; default DefaultBytes
+	Attempts    int           // of one request; default DefaultAttempts
+	BatchRows   int           // default DefaultBatchRows; 1: no batches
+	SplitFrom   int64         // bytes of a file, from which an empty ordered table is split first; default DefaultSplitFrom
+	Checkpoint  int64         // bytes of rows between checkpoints; default checkpointBytes or sortedBytes
+	Linger      time.Duration // before counters are resumed; default incrementTimeout
+	Consistency uint16        // default LOCAL_QUORUM
 	Connect     wire.ClientOptions
 	Dial        func(ctx context.Context, addr string, o wire.ClientOptions) (Conn, error) // default wire.Dial
 	lent        bool                                                                       // Dial was given: the connections are somebody else's

@@ -300,7 +300,7 @@ func (l *loader) write(ctx context.Context, w *row, d digest) {
 	if l.sortsOnDisk() && l.recent == nil {
 		limit = sortedBytes
 	}
-	if split || l.recent[d.key] || l.unsettled >= limit && (l.journal.file != nil || l.recent != nil) {
+	if split || l.recent[d.key] || l.unsettled >= cmp.Or(l.o.Checkpoint, limit) && (l.journal.file != nil || l.recent != nil) {
 		l.checkpoint(ctx, w.number-1)
 	}
 	if l.unsettled += int64(w.memory()); l.recent != nil {

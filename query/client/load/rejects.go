@@ -69,8 +69,8 @@ func (l *loader) useOrigin() error {
 		o.Columns = from.Columns
 	}
 	if from.Table == l.name.String() {
-		o.SkipUnknown, o.SkipNulls, o.Overwrite = o.SkipUnknown || from.SkipUnknown, o.SkipNulls || from.SkipNulls, o.Overwrite || from.Overwrite
-		o.Create, o.TTL = false, cmp.Or(o.TTL, from.TTL)
+		o.SkipUnknown, o.SkipNulls = o.SkipUnknown || from.SkipUnknown, o.SkipNulls || from.SkipNulls
+		o.Create, o.Overwrite, o.TTL = false, o.Overwrite || from.Overwrite, cmp.Or(o.TTL, from.TTL)
 	}
 	return nil
 }

@@ -216,7 +216,8 @@ func (a *layout) studied(t []*types.Type) []formats.Column {
 
 func (a *layout) checkKey(all []column) error {
 	given := columnNames(a.columns)
-	missing := columnNames(slices.DeleteFunc(slices.Clone(all), func(c column) bool { return !c.isKey() || slices.Contains(given, c.name) }))
+	isFine := func(c column) bool { return !c.isKey() || slices.Contains(given, c.name) }
+	missing := columnNames(slices.DeleteFunc(slices.Clone(all), isFine))
 	if len(missing) > 0 {
 		advice := ""
 		if len(missing) == 1 && strings.TrimRight(missing[0], "_") == "row" { // as Create made it before 0.8.0

@@ -423,7 +423,7 @@ func (s *shell) copyFrom(ctx context.Context, c *copyPlan) error {
 	}
 	switch {
 	case err == nil && sum.Overwritten > 0:
-		return errors.New("different rows of the file have one primary key, and the last has won: if that is meant, add WITH OVERWRITE = true")
+		return errors.New("different rows have one primary key, and the last has won: if that is meant, add WITH OVERWRITE = true")
 	case errors.Is(err, files.ErrDoubt):
 		return fmt.Errorf("%w (in COPY, write these as options, such as WITH DATES = 'dmy' AND DECIMAL = ',')", err)
 	case err != nil && strings.Contains(err.Error(), "--resume"):

@@ -1,4 +1,4 @@
-package load_test
+package integration
 
 import (
 	"bytes"
@@ -27,8 +27,8 @@ import (
 
 var drawnSeed = flag.Uint64("drawn-seed", 0, "the seed of TestDrawnLoads' first table")
 
-// tableKind says what a table does with the lines of a file.
-type tableKind struct {
+// loadedKind says what a table does with the lines of a file.
+type loadedKind struct {
 	name, definition string // without a definition, the load creates the table
 	keyed            bool   // id is the key, and the last line of a key wins
 	keepsRows        bool   // the first line wins, unless --overwrite is given
@@ -37,10 +37,12 @@ type tableKind struct {
 
 const drawnColumns = "amount decimal, day date, note text, n int"
 
-var tableKinds = []tableKind{
+var loadedKinds = []loadedKind{
 	{name: "ks.plain", keyed: true, definition: "(id int PRIMARY KEY, p int, " + drawnColumns + ")"},
-	{name: "ks.series", keyed: true, definition: "(p int, id bigint, " + drawnColumns + ", PRIMARY KEY (p, id)) WITH series = {'unit': 's'}"},
-	{name: "ks.paxos", keyed: true, definition: "(p int, id int, " + drawnColumns + ", PRIMARY KEY (p, id)) WITH transactional_mode = 'full'"},
+	{name: "ks.series", keyed: true,
+		definition: "(p int, id bigint, " + drawnColumns + ", PRIMARY KEY (p, id)) WITH series = {'unit': 's'}"},
+	{name: "ks.paxos", keyed: true,
+		definition: "(p int, id int, " + drawnColumns + ", PRIMARY KEY (p, id)) WITH transactional_mode = 'full'"},
 	{name: "ks.counters", keyed: true, counters: true, definition: "(p int, id int, n counter, PRIMARY KEY (p, id))"},
 	{name: "ks.log", definition: "(p int, id int, " + drawnColumns + ") WITH series = {}"},
 	{name: "ks.uuid", definition: "(k uuid DEFAULT uuid() PRIMARY KEY, p int, id int, " + drawnColumns + ")"},
@@ -54,11 +56,11 @@ var tableKinds = []tableKind{
 // TestDrawnLoads writes a drawn table in drawn conventions, and loads it with drawn interruptions and corrected rejects.
 // The result must be the table, or a refusal that names a flag which then gives the table.
 func TestDrawnLoads(t *testing.T) {
-	db := startNode(t)
+	db := startLoadNode(t)
 	for seed := *drawnSeed; seed < *drawnSeed+testscale.Count[uint64](20, 40, 2000); seed++ {
-		kind := tableKinds[seed%uint64(len(tableKinds))]
+		kind := loadedKinds[seed%uint64(len(loadedKinds))]
 		t.Run(fmt.Sprint(seed, "-", kind.name), func(t *testing.T) {
-			d := &drawnLoad{T: t, Rand: rand.New(rand.NewPCG(seed, 0)), tableKind: kind, db: db}
+			d := &drawnLoad{T: t, Rand: rand.New(rand.NewPCG(seed, 0)), loadedKind: kind, db: db}
 			d.name += fmt.Sprint(seed)
 			d.drawLines()
 			d.writeFiles()
@@ -67,8 +69,8 @@ func TestDrawnLoads(t *testing.T) {
 	}
 }
 
-// line has a row's values. Zero is null, except for the id.
-type line struct {
+// drawnLine has a row's values. Zero is null, except for the id.
+type drawnLine struct {
 	id, cents, n int
 	day          time.Time
 	note         string
@@ -78,9 +80,9 @@ type line struct {
 type drawnLoad struct {
 	*testing.T
 	*rand.Rand
-	tableKind
-	db    testNode
-	lines []line
+	loadedKind
+	db    loadNode
+	lines []drawnLine
 	o     load.Options
 	flags map[string]string // that describe the files
 }
@@ -88,7 +90,8 @@ type drawnLoad struct {
 func (d *drawnLoad) drawLines() {
 	repeats := d.keyed && d.IntN(3) > 0
 	for i := range 20 + d.IntN(60) {
-		l := line{id: i, n: i + 1, cents: 100 * d.IntN(3) * (1001 + d.IntN(8000)), note: []string{"", "tea", "NA", "Kraków", "a;b"}[d.IntN(5)]}
+		l := drawnLine{id: i, n: i + 1, cents: 100 * d.IntN(3) * (1001 + d.IntN(8000))}
+		l.note = []string{"", "tea", "NA", "Kraków", "a;b"}[d.IntN(5)]
 		if d.IntN(4) > 0 {
 			l.day = time.Date(2024, time.Month(1+d.IntN(12)), 1+d.IntN(12), 0, 0, 0, 0, time.UTC)
 		}
@@ -125,25 +128,25 @@ func (d *drawnLoad) writeFiles() {
 			text = ""
 		}
 		for _, l := range lines {
-			text += format(names, l.fields(marks, dates[1], d.counters, delimiter == "JSON"), delimiter) + "\n"
+			text += formatLine(names, l.fields(marks, dates[1], d.counters, delimiter == "JSON"), delimiter) + "\n"
 		}
 		if latin {
 			text = strings.ReplaceAll(text, "ó", "\xf3")
 		}
-		writeFile(d.T, filepath.Join(d.o.File, fmt.Sprint("part-", i)), text)
+		writeLoadFile(d.T, filepath.Join(d.o.File, fmt.Sprint("part-", i)), text)
 	}
-	writeFile(d.T, filepath.Join(d.o.File, "_SUCCESS"), "done")
+	writeLoadFile(d.T, filepath.Join(d.o.File, "_SUCCESS"), "done")
 }
 
 // partition is the same for all counters, so that no increment is in flight when a connection breaks.
-func (l line) partition(counters bool) int {
+func (l drawnLine) partition(counters bool) int {
 	if counters {
 		return 0
 	}
 	return l.id % 3
 }
 
-func (l line) fields(marks, layout string, counters, isJSON bool) []string {
+func (l drawnLine) fields(marks, layout string, counters, isJSON bool) []string {
 	fields := []string{fmt.Sprint(l.partition(counters)), fmt.Sprint(l.id), fmt.Sprint(l.n), "", "", l.note}
 	if l.mistyped {
 		fields[2] += "?x"
@@ -151,7 +154,8 @@ func (l line) fields(marks, layout string, counters, isJSON bool) []string {
 	if l.cents > 0 && isJSON {
 		fields[3] = fmt.Sprintf("%.2f", float64(l.cents)/100)
 	} else if l.cents > 0 {
-		fields[3] = strings.TrimSuffix(fmt.Sprintf("%d%c%03d%c%02d", l.cents/1e5, marks[0], l.cents/100%1000, marks[1], l.cents%100), marks[1:]+"00")
+		fields[3] = fmt.Sprintf("%d%c%03d%c%02d", l.cents/1e5, marks[0], l.cents/100%1000, marks[1], l.cents%100)
+		fields[3] = strings.TrimSuffix(fields[3], marks[1:]+"00")
 	}
 	if !l.day.IsZero() {
 		fields[4] = l.day.Format(layout)
@@ -159,8 +163,8 @@ func (l line) fields(marks, layout string, counters, isJSON bool) []string {
 	return fields
 }
 
-// format writes a line. A JSON object lacks its nulls.
-func format(names, fields []string, delimiter string) string {
+// formatLine writes a line. A JSON object lacks its nulls.
+func formatLine(names, fields []string, delimiter string) string {
 	var parts []string
 	for i, name := range names {
 		_, notNumber := strconv.ParseFloat(fields[i], 64)
@@ -180,8 +184,8 @@ func format(names, fields []string, delimiter string) string {
 }
 
 // expect returns the table's rows, and what the load has to report.
-func (d *drawnLoad) expect(old []line) (rows []string, rejects, overwritten int64) {
-	table, seen := map[int]line{}, map[int]bool{}
+func (d *drawnLoad) expect(old []drawnLine) (rows []string, rejects, overwritten int64) {
+	table, seen := map[int]drawnLine{}, map[int]bool{}
 	for _, l := range old {
 		table[l.id] = l
 	}
@@ -209,13 +213,13 @@ func (d *drawnLoad) expect(old []line) (rows []string, rejects, overwritten int6
 }
 
 func (d *drawnLoad) loadAll() {
-	load.UseCheckpoints(d.T, int64(1000<<d.IntN(6)))
-	var old []line
+	d.o.Checkpoint, d.o.Linger = 1000<<d.IntN(6), 1
+	var old []drawnLine
 	if !d.o.Create {
 		d.db.Exec("CREATE TABLE " + d.name + " " + d.definition)
 	}
 	for id := 3; id < 9 && d.keyed && !d.counters && d.IntN(3) > 0; id++ {
-		old = append(old, line{id: id, n: -id, note: "old"})
+		old = append(old, drawnLine{id: id, n: -id, note: "old"})
 		d.db.Exec(fmt.Sprintf("INSERT INTO %s (p, id, n, note) VALUES (%d, %d, %d, 'old')", d.name, id%3, id, -id))
 	}
 	want, rejects, overwritten := d.expect(old)
@@ -238,7 +242,8 @@ func (d *drawnLoad) loadUntilComplete() load.Summary {
 	for stops := 1 + d.IntN(3); ; {
 		sum, stopped, err := d.loadOnce(stops > 0)
 		d.Logf("%v; interrupted: %t: %v", sum, stopped, err)
-		named := slices.DeleteFunc(slices.Sorted(maps.Keys(d.flags)), func(name string) bool { return !strings.Contains(fmt.Sprint(err), "--"+name) })
+		unnamed := func(name string) bool { return !strings.Contains(fmt.Sprint(err), "--"+name) }
+		named := slices.DeleteFunc(slices.Sorted(maps.Keys(d.flags)), unnamed)
 		switch {
 		case err == nil:
 			return sum
@@ -279,7 +284,7 @@ func (d *drawnLoad) loadOnce(interrupt bool) (sum load.Summary, stopped bool, er
 	link.mu.Lock()
 	defer link.mu.Unlock()
 	if atKill != nil { // The command has written nothing since, and its last line may be cut short.
-		writeFile(d.T, journal, string(atKill)+"\n{\"Settled\":99")
+		writeLoadFile(d.T, journal, string(atKill)+"\n{\"Settled\":99")
 		err = cmp.Or(err, context.Canceled)
 	}
 	return sum, stopped, err
@@ -290,7 +295,7 @@ func (d *drawnLoad) loadRejects() {
 	files, _ := filepath.Glob(filepath.Join(d.o.File, "*.rejects"))
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		writeFile(d.T, file, strings.ReplaceAll(string(text), "?x", ""))
+		writeLoadFile(d.T, file, strings.ReplaceAll(string(text), "?x", ""))
 		o := []load.Options{d.o, {Hosts: d.o.Hosts, Table: d.o.Table}}[d.IntN(2)]
 		o.File, o.Resume = file, false
 		sum, loadErr := load.Run(d.Context(), o)
@@ -348,13 +353,13 @@ func (c breakingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// testNode has the keyspace ks and the database db.
-type testNode struct {
+// loadNode has the keyspace ks and the database db.
+type loadNode struct {
 	*nodetest.Cluster
 	conn *wire.Client
 }
 
-func startNode(t *testing.T) testNode {
+func startLoadNode(t *testing.T) loadNode {
 	db := nodetest.Start(t)
 	db.Exec("CREATE KEYSPACE ks; CREATE DATABASE db")
 	conn, err := wire.Dial(t.Context(), db.Hosts()[0], wire.ClientOptions{})
@@ -362,11 +367,11 @@ func startNode(t *testing.T) testNode {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	return testNode{db, conn}
+	return loadNode{db, conn}
 }
 
 // rows returns the sorted result of a query. A null is empty, and an amount has two decimals.
-func (n testNode) rows(t *testing.T, query string) (rows []string) {
+func (n loadNode) rows(t *testing.T, query string) (rows []string) {
 	t.Helper()
 	res, err := n.conn.Query(t.Context(), query, &wire.Params{Consistency: 1})
 	if err != nil {
@@ -388,7 +393,7 @@ func (n testNode) rows(t *testing.T, query string) (rows []string) {
 	return rows
 }
 
-func writeFile(t *testing.T, path, text string) string {
+func writeLoadFile(t *testing.T, path, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

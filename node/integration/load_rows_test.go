@@ -1,4 +1,4 @@
-package load_test
+package integration
 
 import (
 	"fmt"
@@ -14,9 +14,9 @@ import (
 
 // load runs a load with flags such as overwrite or max-rejects=1, and checks the summary, its notes and the error for a text.
 // A file's name begins with a slash. Anything else is the text of a pipe.
-func (n testNode) load(t *testing.T, table, file, flags, says string) {
+func (n loadNode) load(t *testing.T, table, file, flags, says string) {
 	t.Helper()
-	o := load.Options{Hosts: n.Hosts(), Table: table, File: file}
+	o := load.Options{Hosts: n.Hosts(), Table: table, File: file, Checkpoint: 1}
 	var reasons []string
 	if o.Rejected = func(r load.Reject) { reasons = append(reasons, r.Reason) }; !filepath.IsAbs(file) {
 		o.File, o.Name, o.Input = "", "pipe", strings.NewReader(file)
@@ -34,7 +34,7 @@ func (n testNode) load(t *testing.T, table, file, flags, says string) {
 	}
 }
 
-func (n testNode) expect(t *testing.T, query string, want ...string) {
+func (n loadNode) expect(t *testing.T, query string, want ...string) {
 	t.Helper()
 	if got := n.rows(t, query); !slices.Equal(got, want) {
 		t.Errorf("%s: got %q, want %q", query, got, want)
@@ -42,7 +42,7 @@ func (n testNode) expect(t *testing.T, query string, want ...string) {
 }
 
 func TestALineIsAWholeRow(t *testing.T) {
-	db := startNode(t)
+	db := startLoadNode(t)
 	db.Exec("CREATE TABLE ks.t (p int, c int, s int static, v int, l list<int>, d int DEFAULT 5, other int, PRIMARY KEY (p, c))")
 	const old = "p,c,s,v,l,d,other\n1,1,7,7,[7],7,7\n"
 	for _, c := range []struct{ file, flags, says, want string }{
@@ -68,12 +68,12 @@ func TestALineIsAWholeRow(t *testing.T) {
 	}
 	late := strings.Repeat(`{"p": 1, "c": 1}`+strings.Repeat(" ", 1000)+"\n", formats.SampleBytes/1000) + `{"p": 1, "c": 2, "other": 1}`
 	db.load(t, "ks.t", late, "", "the first objects lack the member other")
-	db.load(t, "ks.t", writeFile(t, filepath.Join(t.TempDir(), "late.json"), late), "", " 0 rejects")
+	db.load(t, "ks.t", writeLoadFile(t, filepath.Join(t.TempDir(), "late.json"), late), "", " 0 rejects")
 	db.expect(t, "SELECT c, other FROM ks.t", "1|", "2|1")
 }
 
 func TestADatabaseKeepsItsRows(t *testing.T) {
-	db := startNode(t)
+	db := startLoadNode(t)
 	db.Exec(`CREATE TABLE db.t (id int PRIMARY KEY, v numeric(5,1), c char(4), doc jsonb, at timestamptz(0), a int[], f real)`)
 	const file = "id,v,c,doc,at,a,f\n" + `1,1.26,"a  ","{""b"": 1.0,  ""a"": 2}",2024-01-01 00:00:00.7,"{1,2}",NaN` + "\n2,,,,,,\n"
 	db.load(t, "db.t", file, "", "2 rows, 0 rejects")
@@ -87,17 +87,16 @@ func TestADatabaseKeepsItsRows(t *testing.T) {
 }
 
 func TestResumeRefusesWhatItCannotComplete(t *testing.T) {
-	db := startNode(t)
-	load.UseCheckpoints(t, 1)
+	db := startLoadNode(t)
 	const create, text = "CREATE TABLE db.t (k serial PRIMARY KEY, n int CHECK (n > 0));", "n\n1\n0\n2\nx\n3\n"
 	db.Exec(create)
-	file := writeFile(t, filepath.Join(t.TempDir(), "in.csv"), text)
+	file := writeLoadFile(t, filepath.Join(t.TempDir(), "in.csv"), text)
 	stop := func() { db.load(t, "db.t", file, "max-rejects=1", "run the same command with --resume") }
 	stop()
 	db.load(t, "db.t", file, "", "pass --resume")
 	db.load(t, "db.t", file, "resume null=1", "have changed")
-	db.load(t, "db.t", writeFile(t, file, strings.Replace(text, "1", "4", 1)), "resume", "have changed")
-	db.load(t, "db.t", writeFile(t, file, text), "resume", "3 rows, 2 rejects")
+	db.load(t, "db.t", writeLoadFile(t, file, strings.Replace(text, "1", "4", 1)), "resume", "have changed")
+	db.load(t, "db.t", writeLoadFile(t, file, text), "resume", "3 rows, 2 rejects")
 	db.load(t, "db.t", file, "resume", "no stopped load")
 	db.load(t, "db.t", text, "resume", "no stopped load")
 	db.expect(t, "SELECT n FROM db.t", "1", "2", "3")
@@ -113,14 +112,14 @@ func TestResumeRefusesWhatItCannotComplete(t *testing.T) {
 }
 
 func TestAFolderLoads(t *testing.T) {
-	db, folder := startNode(t), t.TempDir()
+	db, folder := startLoadNode(t), t.TempDir()
 	db.load(t, "ks.t", folder, "create", "has no files")
-	for _, name := range strings.Fields("_SUCCESS .DS_Store ~$a.xlsx a.csv~ a.csv.rejects a.csv.rejects.errors a.csv.rejects.conventions b.resume") {
-		writeFile(t, filepath.Join(folder, name), "no,rows\n1,2\n")
+	for _, name := range strings.Fields("_SUCCESS .DS_Store ~$a.xlsx a.csv~ c.rejects c.rejects.errors c.rejects.conventions b.resume") {
+		writeLoadFile(t, filepath.Join(folder, name), "no,rows\n1,2\n")
 	}
-	writeFile(t, filepath.Join(folder, "a.csv"), "id,n\n1,1\n2,2\n")
-	writeFile(t, filepath.Join(folder, "b.csv"), "n;id\n3;2\n1;1\n")
-	writeFile(t, filepath.Join(folder, "empty.csv"), "")
+	writeLoadFile(t, filepath.Join(folder, "a.csv"), "id,n\n1,1\n2,2\n")
+	writeLoadFile(t, filepath.Join(folder, "b.csv"), "n;id\n3;2\n1;1\n")
+	writeLoadFile(t, filepath.Join(folder, "empty.csv"), "")
 	db.load(t, "ks.t", folder, "create key=id", "b.csv replaced line 3 of")
 	db.expect(t, "SELECT id, n FROM ks.t", "1|1", "2|3")
 	db.load(t, "db.t", folder, "create", "4 rows, 0 rejects, 0 overwritten, <nil>")
@@ -132,10 +131,10 @@ func TestAFolderLoads(t *testing.T) {
 }
 
 func TestSeveralFilesAreReadAlike(t *testing.T) {
-	db, folder := startNode(t), t.TempDir()
+	db, folder := startLoadNode(t), t.TempDir()
 	db.Exec("CREATE TABLE ks.t (id int PRIMARY KEY, amount decimal)")
-	writeFile(t, filepath.Join(folder, "a.csv"), "id,amount\n1,\"1.234,50\"\n2,\"7,50\"\n")
-	writeFile(t, filepath.Join(folder, "b.csv"), "id,amount\n3,1.250\n")
+	writeLoadFile(t, filepath.Join(folder, "a.csv"), "id,amount\n1,\"1.234,50\"\n2,\"7,50\"\n")
+	writeLoadFile(t, filepath.Join(folder, "b.csv"), "id,amount\n3,1.250\n")
 	db.load(t, "ks.t", folder, "", "--decimal")
 	db.expect(t, "SELECT id, amount FROM ks.t")
 	db.load(t, "ks.t", folder, "decimal=,", "3 rows")
@@ -143,8 +142,8 @@ func TestSeveralFilesAreReadAlike(t *testing.T) {
 
 	folder = t.TempDir()
 	db.Exec("TRUNCATE ks.t")
-	writeFile(t, filepath.Join(folder, "a.json"), `{"id": 1, "amount": 5}`)
-	writeFile(t, filepath.Join(folder, "b.json"), `{"id": 1}`+"\n"+`{"id": 2, "amount": 6}`)
+	writeLoadFile(t, filepath.Join(folder, "a.json"), `{"id": 1, "amount": 5}`)
+	writeLoadFile(t, filepath.Join(folder, "b.json"), `{"id": 1}`+"\n"+`{"id": 2, "amount": 6}`)
 	db.load(t, "ks.t", folder, "overwrite", "3 rows")
 	db.expect(t, "SELECT id, amount FROM ks.t", "1|", "2|6.00")
 }
