@@ -165,7 +165,7 @@ func (j *journal) close(err error) error {
 	case err != nil && j.generates && j.file == nil:
 		return fmt.Errorf("%w. The loaded rows have generated keys: delete them before you load the input again", err)
 	case j.wrote && errors.Is(err, ErrStopped):
-		return fmt.Errorf("%w. Not all rows are loaded: run the same command with --resume", err)
+		return fmt.Errorf("%w. To complete the load, run the same command with --resume", err)
 	}
 	return err
 }
