@@ -82,13 +82,18 @@ func shown(p *Preview) string {
 
 const twoTables = "id,name\n1,Ada\n2,Bo\n\nOrders\nitem,count,price\nnut,5,1.5\nbolt,7,2.5\nnail,9,3.5\n"
 
+func secondTable(last int) string {
+	return fmt.Sprintf("the line seems to belong to a second table: --last-line %d leaves it out, and --last-line end loads it", last)
+}
+
 // createCases have the table that a file gives, or "" if it is refused, and a part of the notes or of the error.
 var createCases = []struct{ name, file, flags, want, says string }{
 	{"years as names", "region,2023,2024\nnorth,1,2\nsouth,closed,closed\n", "",
 		"region text,2023 text,2024 text|'north','1','2'|'south','closed','closed'", "line 1 is the header"},
 	{"words in the first row are no units", "region,2023,2024\nsouth,closed,closed\nnorth,1,2\n", "",
 		"region text,2023 text,2024 text|'south','closed','closed'|'north','1','2'", ""},
-	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", "line 2 contains units"},
+	{"units", "name,mass\n,kg\nAda,5\n", "", "name text,mass int|'Ada',5", ""},
+	{"dashes for units", "name,mass\n,-\nAda,5\n", "", "name text,mass int|'Ada',5", ""},
 	{"units as data", "name,mass\n,kg\nAda,5\n", "header=1", "name text,mass text|null,'kg'|'Ada','5'", ""},
 	{"units by option", "name,mass\nwho,heavy\nAda,5\n", "header=1-2", "name text,mass int|'Ada',5", ""},
 	{"no header", "1,Ada\n2,Bo\n", "", "column_1 int,column_2 text|1,'Ada'|2,'Bo'", "the file has no header"},
@@ -115,10 +120,25 @@ var createCases = []struct{ name, file, flags, want, says string }{
 	{"a preamble of values", "Runs,5\nSeed,7\n\nid,score\n1,2\n3,4\n", "", "", "--header 4 if id,score"},
 	{"a damaged first row", "1,2024-01-01,#DIV/0!\n2,2024-01-02,5\n", "", "", "--header none"},
 	{"no field for a blank name", "a,b,\n1,2\n" + strings.Repeat("3,4,\n", 6), "",
-		"a int,b int,column_3 text|1,2,null" + strings.Repeat("|3,4,null", 4), ""},
+		"a int,b int|1,2" + strings.Repeat("|3,4", 4), ""},
 	{"inches", "id,size\n1,5\" pipe\n2,7\"\n", "", `id int,size text|1,'5" pipe'|2,'7"'`, ""},
-	{"tables without a gap", "run,a,b\n1,2,3\nrun,c\n1,4\n", "", "run int,a int,b int|1,2,3", "--header 3 loads the next"},
-	{"null words", "k,v\n1,AB\n2,#N/A\n", "", "k int,v text|1,'AB'|2,null", `"#N/A" is read as null in 1 field`},
+	{"tables without a gap", "run,a,b\n1,2,3\nrun,c\n1,4\n", "",
+		"run int,a int,b int|1,2,3|line 3: " + secondTable(2), "--header 3 loads the next"},
+	{"words stay words", "k,v,w\n1,Ng,NO\n2,NA,SI\n", "", "k int,v text,w text|1,'Ng','NO'|2,'NA','SI'", "--null NA reads it as null"},
+	{"null among quoted texts", "\"k\",\"v\"\n1,\"NA\"\n2,NA\n", "", "k int,v text|1,'NA'|2,null", `"NA" is read as null in 1 field`},
+	{"lists of integers", "k,v\n1,3\n2,\"2,4\"\n3,1\n", "", "k int,v text|1,'3'|2,'2,4'|3,'1'", "may be a list"},
+	{"decimal commas in quotes", "a,b\n\"2,4\",\"7,05\"\n", "", "a double,b double|2.4,7.05", ""},
+	{"lists between semicolons", "k;v\n1;3\n2;2,4\n3;1\n", "", "k int,v text|1,'3'|2,'2,4'|3,'1'", "may be a list"},
+	{"pairs between tabs", "k\tv\n1\t2,4\n", "", "", "a number or a list"},
+	{"pairs that are numbers", "k\tv\n1\t2,4\n", "decimal=,", "k int,v double|1,2.4", ""},
+	{"pairs that are lists", "k\tv\n1\t2,4\n", "decimal=.", "k int,v text|1,'2,4'", ""},
+	{"two delimiters", "1,5;2,5\n3,5;4,5\n", "", "", `--delimiter ";"`},
+	{"one column with decimal commas", "price\n1,5\n7,25\n", "", "", "--delimiter tab if the file has one column"},
+	{"versions", "k,v\n1,2024.1.2\n", "", "k int,v text|1,'2024.1.2'", ""},
+	{"thousands, or a fraction", "k,v\n1,\"1,250\"\n", "", "", "--decimal"},
+	{"thousands beside a fraction", "k,v\n0.5,\"1,250\"\n", "", "k double,v int|0.5,1250", ""},
+	{"an unknown delimiter", "1::F::20\n2::M::21\n", "", "", "the delimiter is unknown"},
+	{"one column, said", "full name\nAda King\n", "delimiter=tab", "full name text|'Ada King'", ""},
 	{"null words, kept", "k,v\n1,5\n2,None\n", "null=", "k int,v text|1,'5'|2,'None'", ""},
 	{"null by option", "k,v\n1,5\n2,gone\n", "null=gone", "k int,v int|1,5|2,null", ""},
 	{"decimal commas", "a;b\n1,250;0,5\n", "", "a decimal,b double|1.250,0.5", ""},
@@ -144,12 +164,12 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		"id int,word text|1,'tea'|2,'milk, cold'|3,'it''s'", "single quotes"},
 	{"apostrophes", "id,word\n1,'tis\n2,dogs'\n3,'a'\n", "", "id int,word text|1,'''tis'|2,'dogs'''|3,'''a'''", ""},
 	{"empty quoted fields", "\"id\",\"name\"\n\"1\",\"Ada\"\n\"\",\"\"\n", "", "id int,name text|1,'Ada'|null,null", ""},
-	{"two tables", twoTables, "", "id int,name text|1,'Ada'|2,'Bo'", "--header 6 loads the next"},
+	{"two tables", twoTables, "", "id int,name text|1,'Ada'|2,'Bo'|line 6: " + secondTable(3), "--header 6 loads the next"},
 	{"the second table", twoTables, "header=6",
 		"item text,count int,price double|'nut',5,1.5|'bolt',7,2.5|'nail',9,3.5", ""},
-	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2", "several tables"},
+	{"three tables", "a,b\n1,2\n\nc,d,e\n3,4,5\n\nf,g,h,i\n6,7,8,9\n", "", "a int,b int|1,2|line 4: " + secondTable(2), "several tables"},
 	{"tables of one width", "id,name\n1,Ada\n\ncode,city\n7,Oslo\n", "last-line=2", "id int,name text|1,'Ada'", ""},
-	{"short dates", "day\n1/3/24\n2/1/24\n", "", "day text|'1/3/24'|'2/1/24'", "pass --dates"},
+	{"short dates", "day\n1/3/24\n2/1/24\n", "", "day text|'1/3/24'|'2/1/24'", "--dates mdy-1950"},
 	{"perhaps two tables", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "", "", "--last-line 2 if"},
 	{"a lone word among words", "a,b,c\nx,y,z\n\nw,,\np,q,\nr,s,\n", "", "", "--last-line 2 if"},
 	{"one table, said", "name,n\nAda,1\n\nBo,absent\nCy,3\n", "last-line=end",
@@ -159,8 +179,8 @@ var createCases = []struct{ name, file, flags, want, says string }{
 		`a double,b text,c text|NaN,null,'NaN x'|0.12345678901234568,'x','["-Infinity"]'`, "b: 1 value lost"},
 	{"a list in one object", `{"id": 7, "items": [{"n": 1}]}`, "", "n int|1", "ignored: id"},
 	{"a list in one line", `{"id": 7, "items": [{"n": 1}]}`, "format=ndjson", `id int,items text|7,'[{"n": 1}]'`, ""},
-	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at", "",
-		"line 2, column at: the column keeps milliseconds"},
+	{"keys in microseconds", "at,v\n2024-03-01T10:00:00.123456Z,1\n2024-03-01T10:00:00.123789Z,2\n", "key=at",
+		"at text,v int|'2024-03-01T10:00:00.123456Z',1|'2024-03-01T10:00:00.123789Z',2", "a timestamp would drop digits"},
 	{"keys that are equal decimals", "k,c\n1,1.50\n1,1.5\n", "key=k,c", "", "has the same primary key as an earlier row"},
 	{"keys in JSON", `{"k": 1}` + "\n" + `{"k": 1}`, "key=k", "", "has the same primary key as an earlier row"},
 	{"no such key", "k\n1\n", "key=x", "", `"x" is not in the file`},
@@ -201,7 +221,7 @@ func TestSecondTableBeyondTheSample(t *testing.T) {
 		doubt         bool
 	}{
 		{"\nOrders\ncode,city\n1,Oslo\n2,Rome\n", 0, 3, "up to line 1101", false},
-		{"\nsoon,y\nnever,z\n-1,z\n", 1, 2, "may be the header of a second table", true},
+		{"\nsoon,y\nnever,z\n-1,z\n", 0, 3, "up to line 1101", true},
 		{"\n-1,y\n-2,z\n\n-3,w\n", 3, 0, "", false},
 	} {
 		file := "k,v\n" + first.String() + c.rest
@@ -271,7 +291,7 @@ func TestOverwrittenAndRounded(t *testing.T) {
 	sum := mustLoad(t, options(t, s, file), 3, 0)
 	notes := strings.Join(sum.Notes, "\n")
 	for _, want := range []string{"at: 1 value lost", "d: 2 values lost", "16777217 (line 3) is stored as", "l: 1 value",
-		"1 row overwrote an earlier row with the same primary key; the first is line 3", "to keep all rows"} {
+		"1 row overwrote other values with the same primary key: first, line 3 replaced line 2", "To keep all rows"} {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no %q in\n%s", want, notes)
 		}
@@ -290,22 +310,17 @@ func TestNaNIsNotRounded(t *testing.T) {
 	}
 }
 
-// A key set that may not grow still finds repeats, reports none that aren't, and says that it checked only some.
-func TestKeySetIsBounded(t *testing.T) {
-	account := (&budget.Pool{Request: 1 << 20, Total: 1 << 20}).Open()
-	keys := newKeySet(account)
-	stmt := &statement{columns: []column{{name: "k", kind: "partition_key"}}, types: []*types.Type{types.IntType}}
-	const rows = 100_000
-	for i := range int32(2 * rows) {
-		w := newRow(0, 0, "", 1)
-		w.set(0, types.AppendInt32(nil, i%rows))
-		if keys.add(w, stmt) && i < rows {
-			t.Fatalf("key %d is new", i)
-		}
+// With little memory, a key set finds every conflict, and nothing else.
+func TestKeySetIsExactInBoundedMemory(t *testing.T) {
+	keys := keySet{account: (&budget.Pool{Request: 1 << 18, Total: 1 << 18}).Open()}
+	defer keys.close()
+	const rows, odd = 50_000, 0x9e3779b97f4a7c15
+	for line := range uint64(2 * rows) {
+		keys.add(line%rows*odd, line/(2*rows-3), 0, int64(line))
 	}
-	repeats, notes := keys.report()
-	if repeats < rows/20 || len(notes) != 3 || account.Held() > account.Limit()/8 {
-		t.Errorf("%d repeats, %d bytes, %q", repeats, account.Held(), notes)
+	count, first, earlier, err := keys.conflicts()
+	if count != 3 || first != 2*rows-3 || earlier != rows-3 || err != nil || keys.size < rows*entryBytes {
+		t.Errorf("%d conflicts, the first of lines %d and %d; %d bytes on disk: %v", count, earlier, first, keys.size, err)
 	}
 }
 
