@@ -95,3 +95,20 @@ func TestRequestsDivideTheTimeOutsideSlices(t *testing.T) {
 		t.Errorf("%d roles are listed, first %+v", len(got), got[0])
 	}
 }
+
+func TestUsageIsNoMoreThanTheProcessHasUsed(t *testing.T) {
+	process := time.Second
+	s := New(Options{CPUTime: func() time.Duration { return process }})
+	repair, scrub := From(s.ForJob(t.Context(), "repair")), From(s.ForJob(t.Context(), "scrub"))
+	for _, step := range []struct{ process, repair, scrub time.Duration }{
+		{time.Second, 300, 100}, // the charges fit
+		{200, 450, 150},         // the threads had a core for half of the time
+	} {
+		repair.Charge(300, 0)
+		scrub.Charge(100, 0)
+		process += step.process
+		if got := s.Usage(); len(got) != 2 || got[0].CPU != step.repair || got[1].CPU != step.scrub {
+			t.Errorf("got %+v, want %+v", got, step)
+		}
+	}
+}

@@ -31,6 +31,10 @@ type account struct {
 	classes   [classes]struct{ cpu, waited atomic.Int64 }
 	requests  atomic.Int64 // the sum of their sizes
 	priced    int64        // requests whose CPU time is in classes; under accounts.mu
+
+	// charged is classes[].cpu as of the last settlement, and used is the part of it that Usage reports. Both are under
+	// accounts.mu.
+	charged, used [classes]time.Duration
 }
 
 type accountKey struct {
@@ -42,6 +46,9 @@ type accountKey struct {
 //
 // Slices are timed. A short request runs on several goroutines and shares batches with others, so it can't be. Instead,
 // the CPU time of the process outside slices is divided among the requests by their sizes.
+//
+// A slice is timed by the clock, so it includes the time for which its thread had no core. What is reported is therefore
+// scaled down to the CPU time of the process.
 type accounts struct {
 	all     atomic.Pointer[map[accountKey]*account] // copied on write
 	cpuTime func() time.Duration
@@ -49,12 +56,14 @@ type accounts struct {
 	mu        sync.Mutex
 	pricedAt  time.Duration
 	unsliced  time.Duration // CPU time outside slices until then
+	process   time.Duration // all CPU time until then
 	lastPrice time.Duration
 }
 
 func (a *accounts) init(cpuTime func() time.Duration) {
 	a.all.Store(&map[accountKey]*account{})
 	a.cpuTime, a.unsliced, a.lastPrice = cpuTime, cpuTime(), minPrice
+	a.process = a.unsliced
 }
 
 func (a *accounts) of(tag Tag) *account {
@@ -89,7 +98,8 @@ func (a *accounts) price(now time.Duration) time.Duration {
 
 // settle charges for the requests since the last call. REQUIRES: mu.
 func (a *accounts) settle(now time.Duration) {
-	all, unsliced := *a.all.Load(), a.cpuTime()
+	all, process := *a.all.Load(), a.cpuTime()
+	unsliced := process
 	var requests int64
 	for _, acc := range all {
 		unsliced -= time.Duration(acc.classes[Bulk].cpu.Load() + acc.classes[Maintenance].cpu.Load())
@@ -103,7 +113,30 @@ func (a *accounts) settle(now time.Duration) {
 		acc.priced += n
 		acc.classes[Short].cpu.Add(n * int64(a.lastPrice))
 	}
-	a.pricedAt, a.unsliced = now, unsliced
+	a.apportion(all, process)
+	a.pricedAt, a.unsliced, a.process = now, unsliced, process
+}
+
+// apportion adds the charges since the last settlement to the reported times. Together they get no more than the process
+// has used meanwhile, unless the system doesn't report that. REQUIRES: mu.
+func (a *accounts) apportion(all map[accountKey]*account, process time.Duration) {
+	var sum time.Duration
+	for _, acc := range all {
+		for class := range classes {
+			sum += time.Duration(acc.classes[class].cpu.Load()) - acc.charged[class]
+		}
+	}
+	scale := 1.0
+	if available := max(process-a.process, 0); process > 0 && sum > available {
+		scale = float64(available) / float64(sum)
+	}
+	for _, acc := range all {
+		for class := range classes {
+			charged := time.Duration(acc.classes[class].cpu.Load())
+			acc.used[class] += time.Duration(scale * float64(charged-acc.charged[class]))
+			acc.charged[class] = charged
+		}
+	}
 }
 
 // Count accounts for a short request that another node has admitted. size is as for Admit.
@@ -160,17 +193,17 @@ type Usage struct {
 // Usage lists the classes and owners that have run or are behind, in that order.
 func (s *Scheduler) Usage() []Usage {
 	s.accounts.mu.Lock()
+	defer s.accounts.mu.Unlock()
 	s.accounts.settle(s.now())
-	s.accounts.mu.Unlock()
 	var all []Usage
 	for key, acc := range *s.accounts.all.Load() {
 		for class := range classes {
 			times := &acc.classes[class]
-			u := Usage{class, key.owner, time.Duration(times.cpu.Load()), time.Duration(times.waited.Load()), 0}
+			u := Usage{class, key.owner, acc.used[class], time.Duration(times.waited.Load()), 0}
 			if class == Maintenance {
 				u.Urgency = int(acc.urgency.Load())
 			}
-			if u.CPU > 0 || u.Waited > 0 || u.Urgency > 0 {
+			if acc.charged[class] > 0 || u.Waited > 0 || u.Urgency > 0 {
 				all = append(all, u)
 			}
 		}
