@@ -2,7 +2,6 @@ package node
 
 import (
 	"github.com/nodedb/nodedb/node/host/doctor"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -14,7 +13,7 @@ func (c *cluster) TableStatistics(table row.StorageID) storeapi.TableStatistics 
 
 // TableDiskBytes returns the size of a table's SSTables on this node.
 func (c *cluster) TableDiskBytes(table row.StorageID) uint64 {
-	size, _ := c.store.Size(table, vnodes.Range{}) // a table that was dropped meanwhile takes nothing
+	size, _ := c.store.TableBytes(table) // a table that was dropped meanwhile takes nothing
 	return size
 }
 

@@ -93,7 +93,7 @@ func (a *API) tableStats(r *http.Request) (all api.TableStats, err error) {
 			}
 			s.Partitions, total = s.Partitions+partitions, total+partitions*mean
 		}
-		if s.Bytes, err = a.Store.Size(t.Storage, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}); err != nil {
+		if s.Bytes, err = a.Store.TableBytes(t.Storage); err != nil {
 			return all, err
 		}
 		s.MemtableBytes = a.Store.UnflushedBytes(t.Storage)

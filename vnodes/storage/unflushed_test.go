@@ -23,3 +23,21 @@ func TestUnflushedBytesMoveToTheSizeAtAFlush(t *testing.T) {
 		}
 	}
 }
+
+func TestATableHasNoneOfItsNeighboursBytes(t *testing.T) {
+	e := openTest(t, disk.Crashable())
+	defer func() { check(t, e.Close()) }()
+	apply(t, e, insert(1, "k", "", 1, "v"))
+	for i := range 20 {
+		apply(t, e, insert(3, uint32Key(i), "", 1, "v"))
+	}
+	check(t, e.Flush(t.Context()))
+	apply(t, e, insert(2, "k", "", 1, "not flushed"))
+	if must(e.Size(2, everything)) == 0 {
+		t.Fatal("the tables share no block")
+	}
+	small, empty, larger := must(e.TableBytes(1)), must(e.TableBytes(2)), must(e.TableBytes(3))
+	if small == 0 || small > 100 || empty != 0 || larger <= small {
+		t.Errorf("1, 0 and 20 rows have %d, %d and %d bytes", small, empty, larger)
+	}
+}
