@@ -64,7 +64,9 @@ func checkMounts(c *config.Config, fstab, mounts string) error {
 				continue
 			}
 			m.point = resolved(m.point)
-			if m.contains(resolved(store)) && !slices.ContainsFunc(mounted, func(o mount) bool { return o.point == m.point }) {
+			// The disk that counts is the innermost: with /mnt/data mounted, the store doesn't belong on /mnt.
+			holdsStore := func(o mount) bool { return m.contains(o.point) && o.contains(resolved(store)) }
+			if m.contains(resolved(store)) && !slices.ContainsFunc(mounted, holdsStore) {
 				return fmt.Errorf("%s belongs on the disk that /etc/fstab lists for %s, which is not mounted: "+
 					"mount the disk, or remove its line from /etc/fstab", t.Dir, m.point)
 			}
