@@ -329,8 +329,8 @@ func (g *splitGuard) judge(ctx context.Context, l lead, starting bool) error {
 		return refusal{fmt.Errorf("%w: this node has bootstrapped a cluster of its own, but the cluster of %s %w. %s",
 			ErrOtherCluster, l.at, errExpected, g.lostDiskAdvice(e))}
 	case !e.Missing.IsZero() && hasUserData(e.State):
-		g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. This node "+
-			"keeps serving its own data. %s", l.at, g.lostDiskAdvice(e)))
+		g.meet(fmt.Errorf("%s belongs to another cluster, which expects a member at this node's address. %s. %s",
+			l.at, prospect(st), g.lostDiskAdvice(e)))
 	case l.link == byJoinList && !hasUserData(e.State):
 		g.meet(fmt.Errorf("the seed node %s in join belongs to another cluster, which has no data. If that cluster does "+
 			"not give way within a minute, start its nodes with empty data directories and --join %s, or correct this "+
@@ -394,6 +394,14 @@ func (g *splitGuard) report(problem error) {
 	}
 }
 
+// prospect says what becomes of a node that goes on serving, although a cluster with data expects a member at its address.
+func prospect(own *metalog.State) string {
+	if hasUserData(own) {
+		return "This node keeps serving its own data"
+	}
+	return "This node's cluster has no data, and gives way if join names a node of the other"
+}
+
 func sharesNoData(seed string) error {
 	return fmt.Errorf("the seed node %s in join belongs to another cluster, and the two share no data: correct join, or "+
 		"back up one cluster and start its nodes with empty data directories. If they started together through one name, "+
@@ -413,8 +421,10 @@ func (g *splitGuard) joinError(seed string) error {
 
 func (g *splitGuard) lostDiskAdvice(e encounter) string {
 	first := ""
-	if st := g.n.log.State(); hasUserData(st) || !alwaysAlone(st) {
+	if st := g.n.log.State(); hasUserData(st) {
 		first = fmt.Sprintf("move %s aside, which has what clients wrote here since, and ", g.n.Config.Data)
+	} else if !alwaysAlone(st) {
+		first = fmt.Sprintf("move %s aside, and ", g.n.Config.Data)
 	}
 	steps := "start it with --join " + e.at + " --replace " + e.Missing.String()
 	if needsRecovery(e.OtherCluster) {

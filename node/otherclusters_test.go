@@ -246,6 +246,12 @@ func TestAStrayNodeStopsNoSingleNodeWithData(t *testing.T) {
 	}
 }
 
+func TestAnEmptyClusterClaimsNoData(t *testing.T) {
+	if got := prospect(&metalog.State{Catalog: schema.Empty()}); !strings.Contains(got, "has no data, and gives way") {
+		t.Error(got)
+	}
+}
+
 func TestLosingTheOnlyVoterNeedsRecovery(t *testing.T) {
 	for voters, want := range map[int]bool{1: true, 2: true, 3: false} {
 		if got := needsRecovery(metalog.OtherCluster{State: &metalog.State{Voters: make([]vnodes.HostID, voters)}}); got != want {
