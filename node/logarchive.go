@@ -32,6 +32,7 @@ func (n *instance) keepLogArchive(ctx context.Context) {
 		if interval <= 0 || len(n.cluster.View().Logged()) == 0 && !n.snapshots.Shelf.HasLogs() {
 			failing.Set(0)
 			run.Skip()
+			run.Drained()
 			return nil
 		}
 		summary, err := n.ArchiveLogs(ctx, n.cluster.Config())

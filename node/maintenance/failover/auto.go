@@ -74,6 +74,7 @@ func (w *Watcher) step(ctx context.Context, run *background.Run) error {
 		w.contacts = nil
 		w.silent.Store(nil)
 		run.Skip()
+		run.Drained()
 		return nil
 	}
 	silent := w.probe(st, self.DC)

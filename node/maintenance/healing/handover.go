@@ -73,6 +73,7 @@ func (h *Handover) step(ctx context.Context, run *background.Run) error {
 	stores := h.Dir.storesAt(handingOver)
 	if len(stores) == 0 {
 		run.Skip()
+		run.Drained()
 	}
 	for _, s := range stores {
 		if err := h.handOver(ctx, s); err != nil {

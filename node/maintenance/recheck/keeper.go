@@ -257,6 +257,7 @@ func (k *Keeper) step(ctx context.Context, run *background.Run) (failed error) {
 	tasks := k.tasks()
 	if len(tasks) == 0 {
 		run.Skip()
+		run.Drained()
 	}
 	k.changing.Lock()
 	k.suspend(nil) // a removal may have begun or ended

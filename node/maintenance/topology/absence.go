@@ -189,6 +189,7 @@ func (tm *Manager) WatchAbsences(ctx context.Context) {
 		default:
 			clear(w.down)
 			run.Skip()
+			run.Drained()
 		}
 		tm.absenceWait.record(ctx, tm.Logger, err)
 		return err

@@ -85,6 +85,7 @@ func (rb *Rebuilder) Rebuild(ctx context.Context) {
 	step := func(ctx context.Context, run *background.Run) error {
 		if len(rb.Store.Integrity.Loss().Spans) == 0 {
 			run.Skip()
+			run.Drained()
 		}
 		rb.Scheduler.SetUrgency(rebuildJob, sched.RecoveryUrgency)
 		defer rb.Scheduler.SetUrgency(rebuildJob, 0)

@@ -162,7 +162,9 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 	catalog, changed := k.watch()
 	run.WakeOn(changed)
 	k.forgetPasses()
+	drained := true
 	for _, t := range catalog.Having(schema.InTransition) {
+		drained = false
 		run.After(maxPause) // its driver may die
 		if k.drives(t) && k.setDriving(t.Storage, true) {
 			run.Go(func() error {
@@ -170,6 +172,9 @@ func (k *Keeper) startDrivers(ctx context.Context, run *background.Run) error {
 				return nil
 			})
 		}
+	}
+	if drained {
+		run.Drained()
 	}
 	return nil
 }
