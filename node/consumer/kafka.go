@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,10 @@ const (
 	defaultMaxRecord = 1<<20 + 12
 	// recordOverhead is more than the bytes of a batch of one record, beside its key and value.
 	recordOverhead = 512
+	// recordFraming is more than the bytes that a further record adds to a batch, beside its key, value and headers.
+	recordFraming = 32
+	// maxRound bounds the records that are sent at a time.
+	maxRound = 10_000
 )
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
@@ -37,14 +42,17 @@ var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 type kafka struct {
 	brokers, topic string
 	maxRecord      int
+	maxBatch       int // bytes for one Kafka partition at a time; it falls until the brokers accept the batches
 	options        []kgo.Opt
 	client         *kgo.Client    // nil before the first attempt, and after one that failed
+	loaded         bool           // the client has produced to the topic
 	schemas        map[int][]byte // by Kafka partition: that of the last event which the brokers have acknowledged
 }
 
 func newKafka(o SinkOptions, secure bool, address string) (NamedSink, error) {
 	brokers, topic, _ := strings.Cut(address, "/")
 	k := &kafka{brokers: brokers, topic: cmp.Or(topic, o.Topic), maxRecord: cmp.Or(o.MaxRecord, defaultMaxRecord)}
+	k.maxBatch = k.maxRecord
 	seeds := strings.Split(brokers, ",")
 	if slices.Contains(seeds, "") || strings.ContainsAny(brokers, "?#") || !topicName.MatchString(k.topic) {
 		return nil, errors.New("expected kafka://HOST[:PORT][,HOST…][/TOPIC], with a topic of letters, digits, '.', '_' and '-'")
@@ -52,8 +60,8 @@ func newKafka(o SinkOptions, secure bool, address string) (NamedSink, error) {
 	k.options = []kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID("nodedb"), kgo.DisableClientMetrics(),
 		kgo.DefaultProduceTopic(k.topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(int32(k.maxRecord)),
-		kgo.BrokerMaxWriteBytes(int32(max(100<<20, k.maxRecord+1<<20))),
+		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ManualFlushing(), kgo.ProducerBatchMaxBytes(int32(k.maxRecord)),
+		kgo.MaxBufferedRecords(maxRound), kgo.BrokerMaxWriteBytes(int32(max(100<<20, k.maxRecord+1<<20))),
 		kgo.RequestRetries(1), kgo.MetadataMinAge(250 * time.Millisecond), // retry has the longer pauses, and reports them
 	}
 	if secure {
@@ -100,6 +108,7 @@ func (k *kafka) Close() {
 // Send implements Sink.
 func (k *kafka) Send(ctx context.Context, events []Event) (err error) {
 	if k.client == nil {
+		k.loaded = false
 		if k.client, err = kgo.NewClient(k.options...); err != nil {
 			return permanent{err}
 		}
@@ -121,7 +130,7 @@ func (k *kafka) Send(ctx context.Context, events []Event) (err error) {
 // kafkaRefusals are the errors that only an operator can cure.
 var kafkaRefusals = []error{
 	kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState, kerr.TopicAuthorizationFailed,
-	kerr.ClusterAuthorizationFailed, kerr.InvalidTopicException, kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord,
+	kerr.ClusterAuthorizationFailed, kerr.InvalidTopicException, kerr.InvalidRecord,
 }
 
 func (k *kafka) produce(ctx context.Context, events []Event) error {
@@ -133,12 +142,82 @@ func (k *kafka) produce(ctx context.Context, events []Event) error {
 	maps.Copy(schemas, k.schemas)
 	records, err := k.records(events, partitions, schemas)
 	if err == nil {
-		err = k.client.ProduceSync(ctx, records...).FirstErr()
+		err = k.deliver(ctx, records)
 	}
 	if err == nil {
 		k.schemas = schemas
 	}
 	return err
+}
+
+// deliver sends records in rounds, each with one batch for a Kafka partition. A broker limits the size of a whole batch,
+// and doesn't say to what. So a batch that it refuses is sent again in smaller ones, before any later record.
+func (k *kafka) deliver(ctx context.Context, records []*kgo.Record) error {
+	for len(records) > 0 {
+		count := 1 // The client may split the batches of a topic whose partitions it has yet to load.
+		if k.loaded {
+			count = k.roundLength(records)
+		}
+		refused, err := k.sendRound(ctx, records[:count])
+		if err != nil {
+			return err
+		}
+		k.loaded = true
+		if len(refused) > 0 {
+			if count == 1 {
+				return permanent{fmt.Errorf("the broker refuses a record of %d bytes as too large. Raise max.message.bytes of "+
+					"the topic %s, and run the command again to resume", recordBytes(refused[0]), k.topic)}
+			}
+			k.maxBatch /= 2
+		}
+		records = append(refused, records[count:]...)
+	}
+	return nil
+}
+
+// roundLength returns how many of the first records fit into one batch for each Kafka partition. It is at least 1.
+func (k *kafka) roundLength(records []*kgo.Record) int {
+	batches := map[int32]int{}
+	for i, r := range records {
+		batches[r.Partition] += recordBytes(r)
+		if i == maxRound || batches[r.Partition]+recordOverhead > k.maxBatch {
+			return max(i, 1)
+		}
+	}
+	return len(records)
+}
+
+func recordBytes(r *kgo.Record) int {
+	size := recordFraming + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// sendRound returns the records whose batches were too large, in their order.
+func (k *kafka) sendRound(ctx context.Context, records []*kgo.Record) (refused []*kgo.Record, _ error) {
+	results := make([]error, len(records))
+	var answered sync.WaitGroup
+	answered.Add(len(records))
+	for i, r := range records {
+		k.client.Produce(ctx, r, func(_ *kgo.Record, err error) {
+			results[i] = err
+			answered.Done()
+		})
+	}
+	if err := k.client.Flush(ctx); err != nil {
+		return nil, err
+	}
+	answered.Wait()
+	for i, err := range results {
+		if errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge) {
+			refused = append(refused, records[i])
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return refused, nil
 }
 
 // partitions returns the topic's number of partitions. The broker creates the topic, if its settings allow that.
