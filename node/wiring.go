@@ -182,6 +182,7 @@ func (n *instance) openCluster() (err error) {
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline, BeforeApply: beforeApply(n.snapshots, n.topology),
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
+		Release: n.Release,
 	})
 	if err != nil {
 		return err

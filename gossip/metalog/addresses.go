@@ -44,6 +44,7 @@ type storedBook struct {
 	Version  byte // 1
 	Records  []address.Record
 	Stranded bool
+	Releases []memberRelease `msgpack:",omitempty"` // from version 20 on
 }
 
 // Addresses exchanges the members' addresses and stores them. It reads the log's state, and proposes nothing.
@@ -58,6 +59,7 @@ type Addresses struct {
 	public   atomic.Bool // this node's record may be sent
 	stranded atomic.Bool // see Stranded
 	digested atomic.Pointer[bookDigest]
+	heard    greetings
 
 	// The rest belongs to Locate, Announce and Run, which run one after the other.
 	told   map[vnodes.HostID]bool // members that have this node's present record
@@ -95,6 +97,9 @@ func (a *Addresses) load() error {
 	}
 	a.stored = string(raw)
 	book.Merge(stored.Records)
+	for _, r := range stored.Releases {
+		a.heard.setRelease(r.Host, r.Release)
+	}
 	st := a.state()
 	if st == nil {
 		a.publishOwn()
@@ -133,7 +138,7 @@ func (a *Addresses) Locate(ctx context.Context) {
 }
 
 func (a *Addresses) encodeBook() []byte {
-	return encode(&storedBook{Version: 1, Records: a.memberRecords(), Stranded: a.Stranded()})
+	return encode(&storedBook{Version: 1, Records: a.memberRecords(), Stranded: a.Stranded(), Releases: a.memberReleases()})
 }
 
 // storeBook reports whether it has succeeded. If not, the next round of greetings tries again.
@@ -273,6 +278,8 @@ func (a *Addresses) greet(ctx context.Context, addresses []string) (answered []v
 			a.learn(h)
 			a.onAnswer(h)
 			answered = append(answered, h.Host)
+		} else {
+			a.noteEmpty(h)
 		}
 	}
 	return answered
@@ -284,6 +291,7 @@ func (a *Addresses) learn(h *hello) {
 	if h.Name != a.o.Name || st != nil && h.Cluster != st.ClusterID {
 		return
 	}
+	a.heard.setRelease(h.Host, h.release())
 	for _, id := range a.o.Book.Merge(h.Records) {
 		if id != a.o.Self && a.o.OnAddress != nil {
 			a.o.OnAddress(id)

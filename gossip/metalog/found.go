@@ -88,9 +88,11 @@ type founder struct {
 	nextTry  time.Time // of a founding round, or to join
 	losses   int
 	highest  uint64 // ballot time
-	trouble  string // why joining or founding failed last
+	trouble  string // why founding failed last
 	rival    string // who could found another cluster, so that this node doesn't
 	addition *Entry // AddMember, with one proposal id for all tries
+
+	joinTrouble string // the whole report while a cluster is in sight, and the last try to join it has failed
 }
 
 // view is what is known of another node of the set.
@@ -195,7 +197,7 @@ func (l *Log) hello() *hello {
 	} else if f := l.founder.Load(); f != nil {
 		h.Set, h.Bound, h.Ages = f.set, f.bound, f.ages
 	}
-	h.Peer, h.Digest = l.o.Book.Own().Peer, l.Addresses.digest()
+	h.Peer, h.Digest, h.Release = l.o.Book.Own().Peer, l.Addresses.digest(), l.o.Release
 	if own, ok := l.o.Book.Record(l.o.Self); ok && l.Addresses.public.Load() {
 		h.Records = append(h.Records, own)
 	}
@@ -265,10 +267,8 @@ func (f *founder) act(ctx context.Context) error {
 // enough keeps the time since when a majority is there, and reports whether it is time to found with those that are.
 // REQUIRES: no cluster is in sight.
 func (f *founder) enough(present int) bool {
-	for _, v := range f.views {
-		if v.hello != nil && v.hello.clustered() && time.Since(v.heard) <= helloFresh {
-			return false
-		}
+	if f.seesCluster() {
+		return false
 	}
 	if present <= len(f.set)/2 {
 		f.ready = time.Time{}
@@ -279,6 +279,16 @@ func (f *founder) enough(present int) bool {
 	}
 	// A set that is discovered may still grow, and meet another one.
 	return present == len(f.set) && !f.discovers() || time.Since(f.ready) >= latePatience
+}
+
+// seesCluster reports whether a node of the set has lately answered as a member of a cluster.
+func (f *founder) seesCluster() bool {
+	for _, v := range f.views {
+		if v.hello != nil && v.hello.clustered() && time.Since(v.heard) <= helloFresh {
+			return true
+		}
+	}
+	return false
 }
 
 // present gives the nodes, by address with port, that would found with this set now, itself included.
@@ -328,6 +338,9 @@ func (f *founder) agrees(address string) bool {
 
 // report says who is missing and who has another list.
 func (f *founder) report() string {
+	if f.joinTrouble != "" && f.seesCluster() {
+		return f.joinTrouble
+	}
 	if leader := f.leader(); leader != "" {
 		return cmp.Or(f.trouble, fmt.Sprintf("waiting for %s to bootstrap the cluster of %d seed nodes; "+
 			"its log names the nodes that are missing", leader, len(f.set)))

@@ -200,7 +200,12 @@ func (f *founder) join(ctx context.Context, address string, h *hello) error {
 	case errors.Is(err, ErrOtherName), errors.Is(err, ErrRemoved), errors.Is(err, ErrReplace), errors.Is(err, ErrClosed), errors.Is(err, ErrUnknown):
 		return err
 	}
-	f.trouble = fmt.Sprintf("joining through %s: %v", address, err)
+	f.joinTrouble = fmt.Sprintf("cannot join the cluster yet: %v (joining through %s)", err, address)
+	if errors.Is(err, ErrAddressUsed) {
+		f.joinTrouble = fmt.Sprintf("this node is empty, but the cluster has a member at its address: if that member has lost "+
+			"its disk, restart this node with --replace %[1]s; otherwise start it on the member's data directory, or run "+
+			"nodedb remove %[1]s", f.addition.Node.Address)
+	}
 	f.pause()
 	return nil
 }
@@ -235,6 +240,8 @@ func (f *founder) joinVia(ctx context.Context, to rpc.Peer) error {
 		case verdictOK:
 		case verdictRemoved:
 			return fmt.Errorf("%w (%s)", ErrRemoved, f.log.o.Self)
+		case verdictAddressUsed:
+			return ErrAddressUsed
 		default:
 			return errors.New(v.Message)
 		}

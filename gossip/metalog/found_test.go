@@ -245,7 +245,8 @@ func TestAddressOfAMemberIsRefused(t *testing.T) {
 		w.machines[3] = fresh
 		fresh.on(1)
 		time.Sleep(12 * time.Second)
-		if fresh.log.State() != nil || !strings.Contains(fresh.lastSaid(), "belongs to another host id") {
+		if fresh.log.State() != nil || !strings.HasPrefix(fresh.lastSaid(), "this node is empty, but the cluster has a member at its "+
+			"address: if that member has lost its disk, restart this node with --replace "+ip(3)+";") {
 			t.Errorf("%+v, %q", fresh.log.State(), fresh.lastSaid())
 		}
 		if _, _, err := w.machines[1].log.Propose(context.Background(), &Entry{Kind: EntryRemoveMember, Host: old.host}); err != nil {

@@ -148,6 +148,8 @@ type hello struct {
 	Uptime time.Duration `msgpack:",omitempty"`
 	// Invitations is there too. It has Options.Invitations.
 	Invitations []string `msgpack:",omitempty"`
+
+	Release string `msgpack:",omitempty"` // Options.Release; from version 20 on
 }
 
 func (h *hello) clustered() bool { return h.Cluster != [16]byte{} }

@@ -108,6 +108,8 @@ type Options struct {
 	MaxSchema int
 	// Version is the protocol version that this node reports. Default EntryVersion; tests lower it.
 	Version byte
+	// Release names this node's release for operators. Nothing depends on it.
+	Release string
 	// HoldUpgrade holds the upgrade to Version, unless it has finished (hold.go).
 	HoldUpgrade bool
 	// Offline says that a tool has opened the log without the node's settings. The log then neither records the node's

@@ -137,8 +137,9 @@ type machine struct {
 	w       *world
 	i       int
 	host    vnodes.HostID
-	name    string                      // cluster_name
-	version byte                        // the protocol version that it reports; 0: this release's
+	name    string // cluster_name
+	version byte   // the protocol version that it reports; 0: this release's
+	release string
 	holds   bool                        // Options.HoldUpgrade
 	dc      string                      // default "dc"
 	resolve func(context.Context) Seeds // replaces the join list; may be nil
@@ -233,7 +234,7 @@ func (m *machine) on(join ...int) {
 	m.log, err = Open(Options{
 		Self: m.host, Name: m.name, Store: m.store, Transport: m.net, Book: bookAt(m.host, m.net.Addr()), Now: time.Now, NewID: m.newID,
 		Node:   vnodes.Node{ID: m.host, Address: ip(m.i), DC: cmp.Or(m.dc, "dc"), Rack: fmt.Sprint("rack", m.i%3), Weight: 4},
-		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds, Seeds: m.resolve,
+		Jitter: m.jitter, MaxSchema: m.w.maxSchema, Version: m.version, HoldUpgrade: m.holds, Seeds: m.resolve, Release: m.release,
 		OnApply: func(s *State, _ schema.Target) {
 			if m.slow.Load() {
 				time.Sleep(time.Minute)

@@ -108,7 +108,7 @@ func TestRow9AWipedNodeIsRefused(t *testing.T) {
 	if err := wiped.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	e2e.AwaitLog(t, e2e.Deadline(t, e2e.Wait), wiped, "the address belongs to another host id; start with --replace and this address to replace that node, or remove it first ("+wiped.Address+" is ")
+	e2e.AwaitLog(t, e2e.Deadline(t, e2e.Wait), wiped, "if that member has lost its disk, restart this node with --replace "+wiped.Address)
 	for i, n := range []int{0, 2} {
 		e2e.Exec(t, e2e.Dial(t, c.Nodes[n]), fmt.Sprintf("INSERT INTO w.t (k, v) VALUES (%d, 'more')", 10+i),
 			fmt.Sprintf("CREATE TABLE w.after%d (k int PRIMARY KEY)", i))
