@@ -46,7 +46,7 @@ func (n *instance) Remove(ctx context.Context, id vnodes.HostID) error {
 func (n *instance) Refilling() bool { return n.topology.Rebuilder.Refilling() }
 
 func (n *instance) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
-	return n.admin.Hot(ctx, long, top)
+	return n.admin.Hot(ctx, long, top, false)
 }
 
 func (n *instance) Space(ctx context.Context) api.Space { return n.admin.Space(ctx) }

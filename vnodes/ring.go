@@ -263,3 +263,8 @@ func ParseAddress(text string) netip.AddrPort {
 	at, _ := netip.ParseAddrPort(text) // zero after an error
 	return at
 }
+
+// CompareAddresses orders members' addresses by their numbers, and then by their ports.
+func CompareAddresses(a, b string) int {
+	return cmp.Or(ParseAddress(a).Compare(ParseAddress(b)), cmp.Compare(a, b))
+}

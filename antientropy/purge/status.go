@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
@@ -31,6 +32,7 @@ type TableSpace struct {
 	Closed   *time.Time  `json:"closed" doc:"the highest purge horizon: a write with a timestamp up to it may reopen the table; null if there is none"`
 	WaitsFor string      `json:"waits_for" doc:"what delays purging of this table; empty if nothing does"`
 	Nodes    []NodeSpace `json:"nodes" doc:"the nodes that answered"`
+	Internal bool        `json:"internal,omitempty" doc:"nodedb keeps the table for itself, such as a change log or an index"`
 
 	Ranges []RangesSpace `json:"ranges,omitempty" doc:"the token ranges, grouped by what they wait for; absent if all wait for the same"`
 
@@ -100,6 +102,9 @@ func (p *Purger) tableStatus(surveyed *purgeSurvey, t *schema.Table) TableSpace 
 			problem = address + ": " + r.Problem
 		}
 	}
+	s.Internal = st.Catalog.IsInternal(t)
+	slices.SortFunc(s.Nodes, func(a, b NodeSpace) int { return vnodes.CompareAddresses(a.Address, b.Address) })
+	slices.SortFunc(s.Unreported, vnodes.CompareAddresses)
 	steps := p.plan(surveyed, t)
 	inRound := slices.ContainsFunc(steps, func(span row.Span[step]) bool { return span.Value.from.InRound() })
 	if inRound || waiting > 0 || problem != "" {

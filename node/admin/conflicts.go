@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -36,7 +37,8 @@ func (a *API) watch(ctx context.Context, long time.Duration) (w watched, err err
 	for _, c := range a.Transactions.Conflicts() {
 		earlier[c.Partition] = c.Count
 	}
-	w.Heat, err = a.Coordinator.Hot.Watch(ctx, long, maxHot)
+	w.Heat, err = a.Coordinator.Hot.Watch(ctx, long, math.MaxInt)
+	w.Heat.Top = hottest(a.Cluster.Catalog(), w.Heat.Top)
 	w.Ends = a.Coordinator.WrittenEnds(maxHot)
 	w.Transactions = transactionCounts{
 		Committed: s.Committed.Load() - committed, Failed: s.Failed.Load() + s.Unknown.Load() - failed, Retries: s.Retries.Load() - retries,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxWatch bounds one look for hot partitions, and maxHot those that are told of.
@@ -25,8 +27,9 @@ const (
 	maxHot   = 100
 )
 
-// Hot makes all members count their clients' requests for a duration, and returns the most requested partitions.
-func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
+// Hot makes all members count their clients' requests for a duration, and returns the most requested partitions. Those of
+// internal tables are among them only if internal is set.
+func (a *API) Hot(ctx context.Context, long time.Duration, top int, internal bool) api.Hot {
 	view := a.Cluster.View()
 	members := a.Log.State().Members
 	seen, failed := make([]watched, len(members)), make([]error, len(members))
@@ -38,13 +41,20 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 	heats, ends := make([]pressure.Heat, len(seen)), make([]pressure.Heat, len(seen))
 	for i := range seen {
 		heats[i], ends[i].Top = seen[i].Heat, seen[i].Ends
+		if !internal {
+			heats[i].Top = slices.DeleteFunc(heats[i].Top, func(h pressure.Hot) bool { return isInternal(view.Catalog, h) })
+		}
 	}
 	sum := pressure.Join(top, heats...)
 	hot := api.Hot{Seconds: long.Seconds(), Reads: sum.All.Reads, Writes: sum.All.Writes, Partitions: []api.HotPartition{}, Unheard: []string{}}
 	hot.Ascending = append([]string{}, doctor.Ascending(view.Catalog, 0, ends...)...)
 	hot.Transactions = sumTransactions(view.Catalog, seen, top)
 	for i, err := range failed {
-		if err != nil {
+		switch {
+		case err == nil:
+		case !a.Cluster.Alive(members[i].ID):
+			hot.Unheard = append(hot.Unheard, members[i].Address+": the node is down")
+		default:
 			hot.Unheard = append(hot.Unheard, members[i].Address+": "+err.Error())
 		}
 	}
@@ -68,6 +78,21 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int) api.Hot {
 		hot.FullNames.Add(view.Catalog, c.Table)
 	}
 	return hot
+}
+
+func isInternal(c *schema.Catalog, h pressure.Hot) bool {
+	t, ok := c.TableByStorage(h.Partition.Table)
+	return ok && c.IsInternal(t)
+}
+
+// hottest keeps the first maxHot partitions of internal tables, and as many of other tables.
+func hottest(c *schema.Catalog, sorted []pressure.Hot) []pressure.Hot {
+	counts := map[bool]int{}
+	return slices.DeleteFunc(sorted, func(h pressure.Hot) bool {
+		internal := isInternal(c, h)
+		counts[internal]++
+		return counts[internal] > maxHot
+	})
 }
 
 // askHot is VerbHot: a duration, answered by a watched, both in msgpack.
@@ -107,5 +132,5 @@ func (a *API) hot(w http.ResponseWriter, r *http.Request) {
 		httpapi.Refuse(w, wire.Errorf(wire.CodeInvalid, `the parameter "for" must be a duration of at most %v`, maxWatch))
 		return
 	}
-	httpapi.Reply(w, a.Hot(r.Context(), long, httpapi.IntegerOf(r, "top", 10)))
+	httpapi.Reply(w, a.Hot(r.Context(), long, httpapi.IntegerOf(r, "top", 10), httpapi.IsOn(r, "internal")))
 }

@@ -40,6 +40,7 @@ func (a *API) repairStatus(w http.ResponseWriter, r *http.Request) {
 // repairRangeFor returns a range as a role may see it. The tokens of an ordered table are the first bytes of its keys.
 func repairRangeFor(catalog *schema.Catalog, role string, t *schema.Table, rec *antientropy.Status) api.RepairRange {
 	shown := repairRange(t, rec)
+	shown.Internal = catalog.IsInternal(t)
 	if t.Ordered != nil && !mayReadKeys(catalog, role, t) {
 		shown.Start, shown.End = "", ""
 	}

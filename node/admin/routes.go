@@ -54,6 +54,7 @@ func (a *API) adminRoutes() []httpapi.Extra {
 			Parameters: []httpapi.Parameter{
 				httpapi.Text("for", "the sampling time (default 1s, at most 20s)"),
 				httpapi.Text("top", "the number of partitions (default 10, at most 100)").Integers(1, maxHot),
+				httpapi.Switch("internal", "also list the partitions of internal tables, such as change logs"),
 			},
 			Answer: api.Hot{}}, Handler: a.hot},
 		{Route: httpapi.Route{Method: http.MethodPost, Path: "/v1/scrub", ID: "scrub", Summary: "Verify the checksums of this node's files",

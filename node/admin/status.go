@@ -31,8 +31,9 @@ func (a *API) status(local bool) api.Status {
 			PeerAddress: at.Peer, CQLAddress: at.CQL, HTTPAddress: at.HTTP,
 			Voter: st.IsVoter(m.ID), Diverged: m.State != vnodes.StateRemoving && a.Log.HasDiverged(m.ID),
 			DiskStalled: a.Peers.Health.Stalled(m.ID), Unhealthy: a.Cluster.Unhealthy(m.ID),
-			CutOff: a.Peers.Health.Contact.CutOff(m.ID),
+			CutOff: a.Peers.Health.Contact.CutOff(m.ID), Release: a.Log.Addresses.Release(m.ID),
 		}
+		s.Nodes[i].Emptied = s.Nodes[i].State == "down" && a.Log.Addresses.Emptied(m.ID)
 		if local && m.ID != a.Self {
 			s.Nodes[i].Unreported = true
 			continue
@@ -66,6 +67,7 @@ func (a *API) status(local bool) api.Status {
 		})
 	}
 	all.Wait()
+	api.SortNodes(s.Nodes)
 	s.Network = peers.SumLinks(st.Ring, links)
 	s.Losses, s.Tolerance = topology.Losses(st), new(a.Tolerance())
 	for i := range s.Datacenters {

@@ -16,7 +16,7 @@ import (
 // readiness is the only route whose error is kept: it needs no login, so its messages are public.
 const readiness = "/readyz"
 
-const memberText = "host_id address dc rack state peer_address cql_address http_address"
+const memberText = "host_id address dc rack state release peer_address cql_address http_address"
 
 // clusterParts are the files that one node provides for the whole cluster.
 func clusterParts() []part {

@@ -98,8 +98,9 @@ func benchOptions(c *cli.Context, files fs.FS) (bench.Options, error) {
 		return bench.Options{}, usage("--consistency: ANY is not valid for reads; use ONE or higher")
 	}
 	o := bench.Options{
-		Hosts: hostArguments(c), Workloads: strings.Split(c.String("only"), ","), Driver: c.String("driver"), Version: wire.Version(c.Int("protocol")),
-		Conns: c.Int("connections"), InFlight: c.IntSlice("in-flight"), Rate: c.Float64("rate"), Seconds: bench.Seconds(c.Float64("seconds")), Ops: c.Int64("ops"),
+		Hosts: splitHosts(hostArguments(c)...), Workloads: strings.Split(c.String("only"), ","), Driver: c.String("driver"),
+		Version: wire.Version(c.Int("protocol")), Conns: c.Int("connections"), InFlight: c.IntSlice("in-flight"),
+		Rate: c.Float64("rate"), Seconds: bench.Seconds(c.Float64("seconds")), Ops: c.Int64("ops"),
 		Warm: bench.Seconds(c.Float64("warmup")), Rows: c.Int64("rows"), Keys: c.String("keys"), Replication: c.Int("replication"), Consistency: level,
 		Keyspace: c.String("keyspace"), Keep: c.Bool("reuse-data"), Pids: c.IntSlice("pid"), Files: files,
 	}

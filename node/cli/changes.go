@@ -73,7 +73,7 @@ func sinkFlags() []cli.Flag {
 		flag("sink-tls-ca", "verify the sink with the CA certificate in `FILE` (default: the system's CAs)"),
 		flag("sink-tls-cert", "`FILE` with a client certificate for the sink"),
 		flag("sink-tls-key", "`FILE` with the private key of that certificate"),
-		flag("max-record-size", "largest Kafka record, as a `SIZE` up to the topic's max.message.bytes (default: 1MiB)"),
+		flag("max-record-size", "largest Kafka record and batch, as a `SIZE` up to the topic's max.message.bytes (default: 1MiB)"),
 	}
 }
 
@@ -124,14 +124,17 @@ func followChanges(c *cli.Context, n remote.Node) (err error) {
 	return printResult(c, summary, func() { o.Say("%d changes delivered to %s", summary.Events, o.Sink) })
 }
 
-// namedNodes returns the nodes of the HOST arguments, or n without any.
+// namedNodes returns the nodes of the HOST arguments or of a list in --host, or n without any.
 func namedNodes(c *cli.Context, n remote.Node) (*consumer.Nodes, error) {
-	hosts := c.Args().Tail()
+	hosts := splitHosts(c.Args().Tail()...)
+	if len(hosts) > 0 && c.IsSet("host") {
+		return nil, errTwoHosts(c, hosts[0])
+	}
+	if strings.Contains(c.String("host"), ",") {
+		hosts = splitHosts(c.String("host"))
+	}
 	if len(hosts) == 0 {
 		return consumer.NewNodes(n), nil
-	}
-	if c.IsSet("host") {
-		return nil, errTwoHosts(c, hosts[0])
 	}
 	var nodes []remote.Node
 	for _, host := range hosts {

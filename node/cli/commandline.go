@@ -61,7 +61,12 @@ func (l *commandLine) run(app *cli.App, words []string) error {
 		l.flags, l.unknown = nil, nil
 	}
 	app.Metadata = map[string]any{commandLineKey: l}
-	l.cmd.Before = l.checkFlags
+	l.cmd.Before = func(c *cli.Context) error {
+		if err := l.checkFlags(c); err != nil {
+			return err
+		}
+		return l.chooseHost(c)
+	}
 	for _, f := range l.cmd.Flags {
 		if action := l.cmd.Action; ruleOf(l.command(), f).repeat == runForEach {
 			l.cmd.Action = func(c *cli.Context) error { return forEachValue(c, f.Names()[0], action) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/nodedb/nodedb/node/nodetest"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
@@ -97,5 +98,32 @@ func TestAnAddressIsNotATable(t *testing.T) {
 	}
 	if connections.Load() > 0 {
 		t.Error("a command has connected to the default node")
+	}
+}
+
+func TestHostMayBeAList(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec("CREATE KEYSPACE k; CREATE TABLE k.t (k int PRIMARY KEY) WITH cdc = true")
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	down, up := l.Addr().String()+",", strings.TrimPrefix(db.URL(), "http://")
+	_ = l.Close()
+	for line, want := range map[string]int{
+		"status --host " + down + up:                  0,
+		"ring show --host " + down + up:               0,
+		"changes k.t --until now --host " + down + up: 0,
+		"changes k.t --until now " + down + up:        0,
+		`shell -e \dt --host ` + down + db.Hosts()[0]: 0,
+		"status --host " + down + down:                exitFailed,
+		"status --host ,":                             exitUsage,
+		"jobs --host " + down + up:                    exitUsage,
+		"decommission --host " + down + up:            exitUsage,
+		"nodetool drain --host " + down + up:          exitUsage,
+	} {
+		if got, status := runCaptured(t, line); status != want {
+			t.Errorf("%s: got status %d, want %d: %s", line, status, want, got)
+		}
 	}
 }

@@ -26,6 +26,7 @@ func HotCommand() *cli.Command {
 		Usage: "show the most read and written partitions in the cluster",
 		Description: `Nodes sample their requests only while this command runs. The columns "reads shared"
 and "writes combined" show how many requests needed no message to the replicas of their own.
+The totals include the requests of internal tables, such as change logs.
 Below the table is advice for partitions that keep growing, and for ordered tables with ascending keys.
 
 Examples:
@@ -35,11 +36,16 @@ Examples:
 				Usage: "sample for this `DURATION`, at most 20s"},
 			&cli.IntFlag{Name: "top", Value: 10, Usage: "show `N` partitions, at most 100"},
 			&cli.BoolFlag{Name: "watch", Usage: "repeat until Ctrl-C"},
+			internalTablesFlag(),
 		},
 		Action: func(c *cli.Context) error {
+			path := fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("duration").Milliseconds(), c.Int("top"))
+			if c.Bool("all") {
+				path += "&internal=true"
+			}
 			for {
 				var h api.Hot
-				if err := getJSON(c, c.Args().First(), fmt.Sprintf("/v1/hot?for=%dms&top=%d", c.Duration("duration").Milliseconds(), c.Int("top")), &h); err != nil {
+				if err := getJSON(c, c.Args().First(), path, &h); err != nil {
 					return err
 				}
 				if err := printResult(c, h, func() { printHot(&h, c.Bool("watch")) }); err != nil || !c.Bool("watch") {

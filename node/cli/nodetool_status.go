@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/admin/api"
 	"github.com/nodedb/nodedb/node/admin/remote"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // ofInfo is a verb that prints some of what a node knows of itself and the others.
@@ -24,7 +25,7 @@ func ofInfo(write func(*cli.Context, *api.Info)) func(*cli.Context, remote.Node)
 			return err
 		}
 		slices.SortFunc(info.Members, func(a, b api.MemberInfo) int {
-			return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(len(a.Address), len(b.Address)), cmp.Compare(a.Address, b.Address))
+			return cmp.Or(cmp.Compare(a.DC, b.DC), vnodes.CompareAddresses(a.Address, b.Address))
 		})
 		show, err := addressFormat(c, n)
 		if err != nil {

@@ -31,7 +31,7 @@ Examples:
 			&cli.BoolFlag{Name: "now", Usage: "compare all replicas of the table and repair the differences"},
 			&cli.BoolFlag{Name: "verify", Usage: "compare all replicas of the table and only report the differences"},
 			&cli.BoolFlag{Name: "ranges", Usage: "with status: show each token range"},
-			jsonFlag(),
+			internalTablesFlag(), jsonFlag(),
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: repair,
@@ -64,6 +64,8 @@ func repair(c *cli.Context) error {
 			c.Args().First())
 	case c.Bool("ranges"):
 		return usage("--ranges is valid only with repair status")
+	case c.Bool("all"):
+		return usage("--all is valid only with repair status")
 	}
 	return repairTable(c, host, "/v1/repair/"+url.PathEscape(keyspace)+"/"+url.PathEscape(name))
 }
@@ -73,7 +75,7 @@ func repairStatus(c *cli.Context, host string) error {
 	if err := callNode(c, http.MethodGet, host, "/v1/repair", &s); err != nil {
 		return err
 	}
-	return printResult(c, s, func() { api.PrintRepairStatus(stdout, &s, c.Bool("ranges")) })
+	return printResult(c, s, func() { api.PrintRepairStatus(stdout, &s, c.Bool("ranges"), c.Bool("all")) })
 }
 
 // repairTable follows a repair or a verification to its end. The exit status is 3 where replicas differ, 1 where not all could be compared.

@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,7 +19,7 @@ import (
 func StatusCommand() *cli.Command {
 	return withHostFlag(&cli.Command{
 		Name:         "status",
-		Usage:        "show each node's state, data size and pending hints, or a table's size on each node",
+		Usage:        "show each node's state, release, data size and pending hints, or a table's size on each node",
 		ArgsUsage:    "[KEYSPACE.TABLE] [HOST]",
 		Description:  "Example: nodedb status 127.0.0.2 --json",
 		OnUsageError: usageError,
@@ -25,9 +29,36 @@ func StatusCommand() *cli.Command {
 			&cli.IntFlag{Name: "http-port", Value: 8181, Usage: "HTTP `PORT` of the node", EnvVars: []string{"NODEDB_HTTP_PORT"}},
 		},
 		Action: tableStatusOr(show("/v1/ring", func(c *cli.Context, s *api.Status) {
+			askReleases(c, s)
 			api.PrintStatusWithin(stdout, s, api.StatusWidthOf(stdout), detailOf(c))
 		})),
 	}, 1, anyNode)
+}
+
+// askReleases completes the status that a node of release 0.9.0 has reported, which lacks the releases. A member that
+// doesn't answer in time stays without one.
+func askReleases(c *cli.Context, s *api.Status) {
+	const lastWithout, timeout = 19, 2 * time.Second
+	if s.ClusterVersion != lastWithout || slices.ContainsFunc(s.Nodes, func(n api.RingNode) bool { return n.Release != "" }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.Context, timeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		if n.HostID == s.Self {
+			n.Release = "0.9.0"
+		} else if !n.Unreported && n.HTTPAddress != "" {
+			all.Go(func() {
+				var info api.Info
+				if callNodeUntil(ctx, c, http.MethodGet, n.HTTPAddress, "/v1/node?local=true", &info) == nil && info.HostID == n.HostID {
+					n.Release = info.Release
+				}
+			})
+		}
+	}
+	all.Wait()
 }
 
 func allNodesFlag() cli.Flag {
@@ -77,7 +108,7 @@ func tableStatusOr(ring cli.ActionFunc) cli.ActionFunc {
 				}
 			}
 		}
-		return fmt.Errorf("table %s does not exist: nodedb tombstones lists all tables", c.Args().First())
+		return fmt.Errorf("table %s does not exist: nodedb tombstones --all lists all tables", c.Args().First())
 	}
 }
 

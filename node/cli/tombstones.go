@@ -16,13 +16,17 @@ replicas have been repaired.
 
 Examples:
   nodedb tombstones 127.0.0.2 --nodes`,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "nodes", Usage: "show each node separately"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "nodes", Usage: "show each node separately"}, internalTablesFlag()},
 		Action: func(c *cli.Context) error {
 			var s api.Space
 			if err := getJSON(c, c.Args().First(), "/v1/tables", &s); err != nil {
 				return err
 			}
-			return printResult(c, s, func() { api.PrintSpace(c.App.Writer, &s, c.Bool("nodes")) })
+			return printResult(c, s, func() { api.PrintSpace(c.App.Writer, &s, c.Bool("nodes"), c.Bool("all")) })
 		},
 	})
+}
+
+func internalTablesFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "all", Usage: "also list internal tables, such as change logs and indexes"}
 }

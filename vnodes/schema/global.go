@@ -70,6 +70,16 @@ func (c *Catalog) hiddenTables(t *Table) (list []*Table) {
 	return list
 }
 
+// IsInternal reports whether nodedb keeps a stored table for itself: a hidden table, or one in an internal keyspace.
+// Lists for people leave such tables out, unless the user asks for them.
+func (c *Catalog) IsInternal(t *Table) bool {
+	if t.View != nil {
+		return false
+	}
+	named, ok := c.Table(t.Keyspace, t.Name)
+	return !ok || named.Storage != t.Storage || IsInternalKeyspace(t.Keyspace)
+}
+
 // EntryKey returns the partition key of a value's entries in a global index: the start of the SHA-256 of its encoding
 // as a clustering key. So values that are equal, such as 1.0 and 1.00, have one key, and values of any size fit.
 func (x *Index) EntryKey(t *Table, value []byte) []byte {

@@ -89,7 +89,7 @@ func PrintFailover(w io.Writer, f *Failover) {
 	for _, name := range f.Promoted {
 		fmt.Fprintf(&b, "Datacenter %s becomes active, although it has not caught up.\n", name)
 	}
-	printWrapped(w, StatusWidthOf(w), b.String()+"\n")
+	printWrapped(w, textWidthOf(w), b.String()+"\n")
 	b.Reset()
 	for _, k := range f.Keyspaces {
 		_, _ = fmt.Fprintf(w, "  keyspace %s: %s\n", k.Name, k.outcome(from))
@@ -109,7 +109,7 @@ func PrintFailover(w io.Writer, f *Failover) {
 	if f.Metadata.Recovery {
 		fmt.Fprintf(&b, "If %s is only cut off, make sure that nobody fails over there: the two sides could never be merged.\n", from)
 	}
-	printWrapped(w, StatusWidthOf(w), b.String())
+	printWrapped(w, textWidthOf(w), b.String())
 }
 
 func (k FailoverKeyspace) outcome(from string) string {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // RingPlan describes the data that is being streamed, or would be if all waiting nodes joined.
@@ -58,7 +60,7 @@ func (p *RingPlan) byPlace() []*PlanMember {
 		list[i] = &p.Nodes[i]
 	}
 	slices.SortFunc(list, func(a, b *PlanMember) int {
-		return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(a.Rack, b.Rack), compareAddresses(a.Address, b.Address))
+		return cmp.Or(cmp.Compare(a.DC, b.DC), cmp.Compare(a.Rack, b.Rack), vnodes.CompareAddresses(a.Address, b.Address))
 	})
 	return list
 }

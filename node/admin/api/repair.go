@@ -47,6 +47,8 @@ type RepairRange struct {
 	Read    *time.Time `json:"read_at"` // the last one that read the range; null: no cost is known
 	Scanned uint64     `json:"bytes_read"`
 	Seconds float64    `json:"seconds"`
+
+	Internal bool `json:"internal,omitempty" doc:"nodedb keeps the table for itself, such as a change log or an index"`
 }
 
 // RepairProgress is a line of what POST /v1/repair answers; the last has Ended, and Differences of a verification.
@@ -96,8 +98,13 @@ type RepairDifference struct {
 	What       string `json:"what"`       // missing, extra or different, seen from Against
 }
 
-// PrintRepairStatus writes a table of tables, or of all ranges.
-func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
+// PrintRepairStatus writes a table of tables, or of all ranges. Without all, it leaves out the internal tables that have no
+// problem of their own.
+func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges, all bool) {
+	stored := len(s.Ranges)
+	if !all {
+		s = s.withoutInternal()
+	}
 	t := table.NewWriter()
 	t.SetOutputMirror(w)
 	t.SetStyle(table.StyleLight)
@@ -122,9 +129,29 @@ func PrintRepairStatus(w io.Writer, s *RepairStatus, ranges bool) {
 	t.Render()
 	_, _ = fmt.Fprintf(w, "Every range is repaired about once every %s. Rows and bytes are %s.\n",
 		s.Target, map[bool]string{true: "from the last comparison", false: "totals of all comparisons"}[ranges])
+	if len(s.Ranges) < stored {
+		_, _ = fmt.Fprintln(w, "Internal tables without a problem of their own are not listed; --all lists them.")
+	}
 	for _, u := range s.Unheard {
 		_, _ = fmt.Fprintln(w, "No response from", u)
 	}
+}
+
+// withoutInternal returns a copy that has only those internal tables with a problem that no other table shows.
+func (s RepairStatus) withoutInternal() *RepairStatus {
+	shown, troubled := map[string]bool{"": true}, map[[2]string]bool{}
+	for _, r := range s.Ranges {
+		shown[r.Problem] = shown[r.Problem] || !r.Internal
+	}
+	for _, r := range s.Ranges {
+		if !shown[r.Problem] {
+			troubled[[2]string{r.Keyspace, r.Table}] = true
+		}
+	}
+	s.Ranges = slices.DeleteFunc(slices.Clone(s.Ranges), func(r RepairRange) bool {
+		return r.Internal && !troubled[[2]string{r.Keyspace, r.Table}]
+	})
+	return &s
 }
 
 // tableSummary is a table's ranges in one line.

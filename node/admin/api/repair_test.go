@@ -15,3 +15,14 @@ func TestPrintRepairSaysNoMoreThanItSaw(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairStatusListsAnInternalTableForItsOwnProblem(t *testing.T) {
+	var out strings.Builder
+	PrintRepairStatus(&out, &RepairStatus{Ranges: []RepairRange{
+		{Table: "t", Problem: "a node is down"}, {Table: "t$log", Problem: "a node is down", Internal: true},
+		{Table: "t$copy", Internal: true}, {Table: "t$claims", Problem: "damage", Internal: true},
+	}}, false, false)
+	if got := out.String(); strings.Count(got, "t$") != 1 || !strings.Contains(got, "t$claims") {
+		t.Error(got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
@@ -16,14 +17,24 @@ import (
 // Space is the disk usage of tables in the cluster, and how much of it is waiting to be purged.
 type Space = purge.Space
 
-// PrintSpace writes a line for each table and, if nodes is set, a line for each node of the table.
-func PrintSpace(w io.Writer, s *Space, nodes bool) {
+// PrintSpace writes a line for each table and, if nodes is set, a line for each node of the table. Without all, internal
+// tables share one line.
+func PrintSpace(w io.Writer, s *Space, nodes, all bool) {
+	var hidden int
+	var hiddenBytes uint64
 	out := table.NewWriter()
 	out.SetOutputMirror(w)
 	out.SetStyle(table.StyleLight)
 	out.AppendHeader(table.Row{"table", "on disk", "free", "live", "dead", "rows to purge",
 		"counted", "gc grace", "purged up to", "waiting for"})
 	for _, t := range s.Tables {
+		if t.Internal && !all {
+			hidden++
+			for _, n := range t.Nodes {
+				hiddenBytes += n.DiskBytes
+			}
+			continue
+		}
 		out.AppendRow(append(spaceRow(s.FullNames.Of(t.Keyspace+"."+t.Table), s.Now, len(t.Unreported), t.Nodes...),
 			time.Duration(t.Grace)*time.Second, ago(s.Now, t.Purged), t.WaitsFor))
 		for i := 0; nodes && i < len(t.Nodes); i++ {
@@ -34,9 +45,13 @@ func PrintSpace(w io.Writer, s *Space, nodes bool) {
 		}
 	}
 	out.Render()
+	if hidden > 0 {
+		_, _ = fmt.Fprintf(w, "Not listed: %s with %s on disk, such as change logs and indexes; --all lists them.\n",
+			english.Plural(hidden, "internal table", ""), humanize.IBytes(hiddenBytes))
+	}
 	_, _ = fmt.Fprintln(w, "Sizes are totals over all replicas. Dead means tombstones and expired data. Live and "+
 		"dead sizes are uncompressed.")
-	if slices.ContainsFunc(s.Tables, func(t purge.TableSpace) bool { return t.Partial }) {
+	if slices.ContainsFunc(s.Tables, func(t purge.TableSpace) bool { return t.Partial && (all || !t.Internal) }) {
 		_, _ = fmt.Fprintln(w, atLeast+"marks a partial sum: a node did not answer, or has not counted the table's rows yet.")
 	}
 	for _, why := range s.HeldBy {

@@ -20,7 +20,7 @@ func TestPrintSpaceMarksPartialSums(t *testing.T) {
 	} {
 		var out strings.Builder
 		table.Keyspace, table.Table = "k", "t"
-		PrintSpace(&out, &Space{Now: now, Tables: []purge.TableSpace{table}}, true)
+		PrintSpace(&out, &Space{Now: now, Tables: []purge.TableSpace{table}}, true, false)
 		text := strings.ReplaceAll(out.String(), ".0 MiB", " MiB")
 		if !regexp.MustCompile(want).MatchString(text) || strings.Contains(text, "≥") != table.Partial {
 			t.Errorf("want %s in:\n%s", want, text)

@@ -12,10 +12,12 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"golang.org/x/term"
 
 	"github.com/nodedb/nodedb/query/server/httpapi/ringstatus"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // Status is the cluster as one node sees it: what `nodedb status --json` and /v1/ring print.
@@ -28,9 +30,11 @@ type RingNode = ringstatus.RingNode
 const OpenWarning = "Authentication is off on %s: anyone who can connect can read and change all data. " +
 	"Enable it with nodedb start --ca-key.\n"
 
-// The columns that a status may take: never more, and on a narrow terminal no fewer.
+// The columns that a status may take: never more, and on a narrow terminal no fewer. Only the table of nodes exceeds
+// maxTextWidth.
 const (
-	maxStatusWidth = 100
+	maxStatusWidth = 110
+	maxTextWidth   = 100
 	minStatusWidth = 72
 )
 
@@ -44,11 +48,23 @@ func StatusWidthOf(w io.Writer) int {
 	return maxStatusWidth
 }
 
+// textWidthOf is StatusWidthOf for all but the table of nodes.
+func textWidthOf(w io.Writer) int { return min(StatusWidthOf(w), maxTextWidth) }
+
+// SortNodes puts nodes in the order of their addresses.
+func SortNodes(nodes []RingNode) {
+	slices.SortStableFunc(nodes, func(a, b RingNode) int { return vnodes.CompareAddresses(a.Address, b.Address) })
+}
+
 // PrintStatus writes a table of nodes for each datacenter, and notes on whatever needs attention.
 func PrintStatus(w io.Writer, s *Status) { PrintStatusWithin(w, s, StatusWidthOf(w), Summary) }
 
 // PrintStatusWithin is PrintStatus for a given number of columns and detail.
 func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
+	sorted := *s // a node of the previous release has another order
+	sorted.Nodes = slices.Clone(s.Nodes)
+	s = &sorted
+	SortNodes(s.Nodes)
 	printWrapped(w, width, fmt.Sprintf("Cluster %s, metadata epoch %d", s.Cluster, s.Epoch))
 	var notes strings.Builder
 	if s.Tolerance != nil {
@@ -64,9 +80,7 @@ func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
 		datacenters, nodes := groupNodes(s.Nodes, func(n *RingNode) string { return n.DC })
 		for _, dc := range datacenters {
 			if len(s.Nodes) > ListedNodes {
-				slices.SortFunc(nodes[dc], func(a, b RingNode) int {
-					return cmp.Or(cmp.Compare(a.Rack, b.Rack), compareAddresses(a.Address, b.Address))
-				})
+				slices.SortStableFunc(nodes[dc], func(a, b RingNode) int { return cmp.Compare(a.Rack, b.Rack) })
 			}
 			layout.print(w, width, datacenterHeading(s, dc), nodes[dc])
 		}
@@ -76,6 +90,7 @@ func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
 	}
 	printLosses(&notes, s.Losses)
 	printClusterNotes(&notes, s.Nodes)
+	printReleases(&notes, s.Nodes)
 	if len(s.Unreplicated) > 0 {
 		fmt.Fprintf(&notes, "Warning: keyspaces with a replication factor of 1: %s. Each of their rows is unavailable while "+
 			"its node is down, and lost with its disk. Raise the factor with ALTER KEYSPACE or nodedb replication; "+
@@ -89,7 +104,7 @@ func PrintStatusWithin(w io.Writer, s *Status, width int, detail Detail) {
 		notes.WriteString("Host IDs are shortened; nodedb status --json has them in full.\n")
 	}
 	if notes.Len() > 0 {
-		printWrapped(w, width, "\n"+notes.String())
+		printWrapped(w, min(width, maxTextWidth), "\n"+notes.String())
 	}
 }
 
@@ -148,7 +163,7 @@ func (l *nodeLayout) print(w io.Writer, width int, heading string, nodes []RingN
 }
 
 func (l *nodeLayout) header() []string {
-	return l.visible("STATE", "ADDRESS", "RACK", "TOKENS", "DATA", "COMMIT LOG", "HINTS", "HOST ID")
+	return l.visible("STATE", "ADDRESS", "RACK", "TOKENS", "DATA", "COMMIT LOG", "HINTS", "RELEASE", "HOST ID")
 }
 
 func (l *nodeLayout) cells(n *RingNode) []string {
@@ -160,7 +175,28 @@ func (l *nodeLayout) cells(n *RingNode) []string {
 	if l.shortIDs {
 		id, _, _ = strings.Cut(id, "-")
 	}
-	return l.visible(n.State, n.Address, n.Rack, strconv.Itoa(n.Tokens), data, log, strconv.FormatInt(n.PendingHints, 10), id)
+	return l.visible(n.State, n.Address, n.Rack, strconv.Itoa(n.Tokens), data, log, strconv.FormatInt(n.PendingHints, 10),
+		cmp.Or(releaseNumber(n), "?"), id)
+}
+
+// releaseNumber returns a node's release without the commit that may follow it.
+func releaseNumber(n *RingNode) string {
+	number, _, _ := strings.Cut(n.Release, " ")
+	return number
+}
+
+// printReleases counts the nodes of each release, if there are several. A summary has no other sign of them.
+func printReleases(w io.Writer, nodes []RingNode) {
+	releases, groups := groupNodes(nodes, releaseNumber)
+	var counts []string
+	for _, release := range releases {
+		if release != "" {
+			counts = append(counts, release+" on "+english.Plural(len(groups[release]), "node", ""))
+		}
+	}
+	if len(counts) > 1 {
+		_, _ = fmt.Fprintf(w, "Releases differ: %s.\n", strings.Join(counts, ", "))
+	}
 }
 
 // visible returns the cells that are in the table.
@@ -171,11 +207,11 @@ func (l *nodeLayout) visible(state, address, rack string, rest ...string) []stri
 	return append([]string{state, address, rack}, rest...)
 }
 
-// line aligns cells. The four before the host ID are numbers.
+// line aligns cells. The four before the release are numbers.
 func (l *nodeLayout) line(cells []string) string {
 	for i, cell := range cells {
 		fill := strings.Repeat(" ", l.widths[i]-text.StringWidth(cell))
-		if fromEnd := len(cells) - 1 - i; fromEnd >= 1 && fromEnd <= 4 {
+		if fromEnd := len(cells) - 1 - i; fromEnd >= 2 && fromEnd <= 5 {
 			cells[i] = fill + cell
 		} else {
 			cells[i] = cell + fill
@@ -222,6 +258,8 @@ func printClusterNotes(w io.Writer, nodes []RingNode) {
 	note("UNHEALTHY: the disk of %s hangs or is very slow, so requests use other replicas where they can.\n",
 		func(n *RingNode) bool { return n.Unhealthy })
 	note("The disk of %s hangs or is very slow.\n", func(n *RingNode) bool { return n.DiskStalled && !n.Unhealthy })
+	note("LOST DISK: a node with an empty data directory runs at the address of %s. nodedb doctor says how to replace it.\n",
+		func(n *RingNode) bool { return n.Emptied })
 	note("No response from %s: sizes are unknown (?), and hint counts may be too low.\n",
 		func(n *RingNode) bool { return n.Unreported })
 	note(OpenWarning, func(n *RingNode) bool { return n.Open })

@@ -14,7 +14,8 @@ const someHostID = "6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47"
 
 func TestStatusSeparatesLogFromData(t *testing.T) {
 	s := &Status{Cluster: "test", Epoch: 7, Nodes: []RingNode{
-		{State: "up", Address: "10.0.0.1", DC: "east", LoadBytes: 61 << 20, DataBytes: 13 << 20, LogBytes: 48 << 20},
+		{State: "down", Address: "10.0.0.10", DC: "east", Unreported: true, Emptied: true, Release: "0.9.0"},
+		{State: "up", Address: "10.0.0.1", DC: "east", Release: "0.10.0 (abc)", DataBytes: 13 << 20, LogBytes: 48 << 20},
 		{State: "up", Address: "10.0.1.1", DC: "west", LoadBytes: 61 << 20, DataBytes: 61 << 20},
 		{State: "down", Address: "10.0.0.2", DC: "east", Unreported: true, PendingHints: 12, LostHints: 3},
 	}}
@@ -24,16 +25,20 @@ func TestStatusSeparatesLogFromData(t *testing.T) {
 	const want = `Cluster test, metadata epoch 7
 
 Datacenter east
-STATE  ADDRESS   RACK   TOKENS    DATA  COMMIT LOG  HINTS  HOST ID
-up     10.0.0.1  rack1      16  13 MiB      48 MiB      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
-down   10.0.0.2  rack1      16       ?           ?     12  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+STATE  ADDRESS    RACK   TOKENS    DATA  COMMIT LOG  HINTS  RELEASE  HOST ID
+up     10.0.0.1   rack1      16  13 MiB      48 MiB      0  0.10.0   6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+down   10.0.0.2   rack1      16       ?           ?     12  ?        6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+down   10.0.0.10  rack1      16       ?           ?      0  0.9.0    6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
 
 Datacenter west
-STATE  ADDRESS   RACK   TOKENS    DATA  COMMIT LOG  HINTS  HOST ID
-up     10.0.1.1  rack1      16  61 MiB         0 B      0  6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
+STATE  ADDRESS    RACK   TOKENS    DATA  COMMIT LOG  HINTS  RELEASE  HOST ID
+up     10.0.1.1   rack1      16  61 MiB         0 B      0  ?        6ab09bec-e68e-48d9-a5f8-97e6fb4c9b47
 
 10.0.0.2: 3 hints were dropped. Automatic repair delivers those writes instead.
-No response from 10.0.0.2: sizes are unknown (?), and hint counts may be too low.
+LOST DISK: a node with an empty data directory runs at the address of 10.0.0.10. nodedb doctor says
+how to replace it.
+No response from 10.0.0.2, 10.0.0.10: sizes are unknown (?), and hint counts may be too low.
+Releases differ: 0.10.0 on 1 node, 0.9.0 on 1 node.
 `
 	var out strings.Builder
 	if PrintStatus(&out, s); out.String() != want {
@@ -69,7 +74,7 @@ func TestTableStatusMarksPartialSums(t *testing.T) {
 	}
 }
 
-func TestStatusFits100Columns(t *testing.T) {
+func TestStatusFitsItsWidth(t *testing.T) {
 	for _, address := range []string{"10.0.0.1", "192.168.100.200", "2001:db8::1", "2001:0db8:1111:2222:3333:4444:5555:6666"} {
 		for length := range 130 {
 			for _, letter := range []string{"x", "東"} {
@@ -83,7 +88,7 @@ func TestStatusFits100Columns(t *testing.T) {
 				PrintStatus(&out, &Status{Cluster: name, Nodes: []RingNode{n, n, n}, Losses: []LostKeyspace{{Name: "ks", Gone: 1}}})
 				rows := 0
 				for line := range strings.Lines(out.String()) {
-					if text.StringWidth(strings.TrimSuffix(line, "\n")) > 100 {
+					if text.StringWidth(strings.TrimSuffix(line, "\n")) > maxStatusWidth {
 						t.Fatalf("too wide: %s", line)
 					}
 					if strings.Contains(line, "removing") && strings.Contains(line, "6ab09bec") {

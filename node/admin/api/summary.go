@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 
 	"github.com/nodedb/nodedb/antientropy/purge"
+	"github.com/nodedb/nodedb/vnodes"
 )
 
 // This file has what commands print instead of a line for each node of a large cluster.
@@ -47,13 +47,6 @@ func newTable(w io.Writer, header ...any) table.Writer {
 	return t
 }
 
-// compareAddresses orders IP addresses by their numbers.
-func compareAddresses(a, b string) int {
-	x, _ := netip.ParseAddr(a)
-	y, _ := netip.ParseAddr(b)
-	return cmp.Or(x.Compare(y), cmp.Compare(a, b))
-}
-
 // urgency is above 0 for a node that needs attention. Faults that the counts of a rack do not show come first.
 func urgency(n *RingNode) int {
 	switch {
@@ -73,7 +66,7 @@ func urgency(n *RingNode) int {
 func printStatusSummary(w io.Writer, s *Status, width int) nodeLayout {
 	notable := slices.DeleteFunc(slices.Clone(s.Nodes), func(n RingNode) bool { return urgency(&n) == 0 })
 	slices.SortFunc(notable, func(a, b RingNode) int {
-		return cmp.Or(urgency(&b)-urgency(&a), compareAddresses(a.Address, b.Address))
+		return cmp.Or(urgency(&b)-urgency(&a), vnodes.CompareAddresses(a.Address, b.Address))
 	})
 	listed := notable[:min(len(notable), NotableNodes)]
 	layout := fitNodes(listed, width)

@@ -18,7 +18,7 @@ import (
 // PrintSpace, it fits the width of a status.
 func PrintTableStatus(w io.Writer, s *Space, detail Detail) {
 	var b strings.Builder
-	width := StatusWidthOf(w)
+	width := textWidthOf(w)
 	for i := range s.Tables {
 		t := &s.Tables[i]
 		rows, which := sizeRows(t, s.Now), ""

@@ -49,6 +49,15 @@ func (c *Cluster) lostAdvice(m *Member) string {
 	return "start a new node with --replace " + m.Address + ", or run: nodedb remove " + m.Address
 }
 
+// emptiedAdvice says what to do about a member at whose address an empty node waits.
+func (c *Cluster) emptiedAdvice(m *Member) string {
+	steps := "restart it with --replace " + m.Address
+	if m.Voter && len(c.Voters) == 2 {
+		steps = c.lostAdvice(m)
+	}
+	return "If the node has lost its disk, " + steps + ". Otherwise stop it, and start it on its own data directory."
+}
+
 func (d *Diagnosis) damage(c *Cluster) {
 	for _, m := range c.Members {
 		var v Damage

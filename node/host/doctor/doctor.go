@@ -162,7 +162,11 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 	if m.Diverged {
 		return
 	}
-	d.check("down", m.State == "down" && c.expected(m), Fault, at, "is down", fix)
+	problem := "is down"
+	if m.Emptied {
+		problem, fix = "is down, and a node with an empty data directory runs at its address", c.emptiedAdvice(m)
+	}
+	d.check("down", m.State == "down" && c.expected(m), Fault, at, problem, fix)
 	d.check("disk-stalled", m.DiskStalled, Fault, at, "has a disk that hangs or is very slow",
 		"Check the device and the kernel's log. The node recovers by itself when its disk does; otherwise stop and replace it.")
 	d.check("cut-off", m.CutOff, Fault, at, "reaches too few nodes, and sends its clients away",
@@ -184,7 +188,7 @@ func (d *Diagnosis) member(c *Cluster, m *Member) {
 		"has authentication disabled: anyone who can connect has full access",
 		"Secure all nodes with --ca-key, as docs/operating/security.md says for a running cluster.")
 	d.check("release", v == nil || v.Release != c.Self.Release, Warning, at,
-		"runs a different release from "+c.Address,
+		"runs release "+cmp.Or(m.Release, "unknown")+", but "+c.Address+" runs "+c.Self.Release,
 		"Finish the rolling upgrade, one node at a time.")
 	if v != nil {
 		d.vitals(c, m)

@@ -232,3 +232,10 @@ func TestAPortIsTaken(t *testing.T) {
 		t.Errorf("taken: %+v\nfree: %+v", taken.Findings, free.Findings)
 	}
 }
+
+func TestAnEmptiedNodeIsToBeReplaced(t *testing.T) {
+	f := diagnose(func(p *patient) { p.State, p.Emptied, p.Member.Address = "down", true, "10.0.0.2" }).Findings[0]
+	if f.Check != "down" || !strings.HasPrefix(f.Fix, "If the node has lost its disk, restart it with --replace 10.0.0.2.") {
+		t.Errorf("got %+v", f)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/mattn/go-runewidth"
 
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -25,7 +26,9 @@ func (s *shell) backslashes() []backslash {
 		return func(ctx context.Context, _ string) error { return s.describe(ctx, "DESCRIBE "+what) }
 	}
 	list := func(kinds ...string) func(context.Context, string) error {
-		return func(ctx context.Context, keyspace string) error { return s.listRelations(ctx, keyspace, kinds...) }
+		return func(ctx context.Context, keyspace string) error {
+			return s.listRelations(ctx, keyspace, false, kinds...)
+		}
 	}
 	help := s.redirect.bypass(s.helpCommand)
 	all := []backslash{
@@ -38,11 +41,14 @@ func (s *shell) backslashes() []backslash {
 		{`\conninfo`, "", "show the node, the database and the role", s.connectionInfo},
 		{`\d`, "[NAME]", "list tables with their kinds, or describe one", func(ctx context.Context, name string) error {
 			if name == "" {
-				return s.listRelations(ctx, "", kindTable, kindView, kindMaterialized)
+				return s.listRelations(ctx, "", false, kindTable, kindView, kindMaterialized)
 			}
 			return s.describeWithKind(ctx, name)
 		}},
 		{`\dt`, "[KEYSPACE]", "list tables", list(kindTable)},
+		{`\dtS`, "[KEYSPACE]", "also list internal and system tables", func(ctx context.Context, keyspace string) error {
+			return s.listRelations(ctx, keyspace, true, kindTable)
+		}},
 		{`\dv`, "[KEYSPACE]", "list views and materialized views", list(kindView, kindMaterialized)},
 		{`\df`, "", "list user-defined functions", describe("FUNCTIONS")},
 		{`\du`, "", "list roles", func(ctx context.Context, _ string) error { return s.statement(ctx, "LIST ROLES") }},
@@ -58,7 +64,7 @@ func (s *shell) backslashes() []backslash {
 	}
 	own := s.databaseBackslashes()
 	return slices.Concat(slices.DeleteFunc(all, func(b backslash) bool {
-		return b.name == `\df` || slices.ContainsFunc(own, func(o backslash) bool { return o.name == b.name })
+		return b.name == `\df` || b.name == `\dtS` || slices.ContainsFunc(own, func(o backslash) bool { return o.name == b.name })
 	}), own, s.input.backslashes())
 }
 
@@ -200,8 +206,8 @@ func (s *shell) relations(ctx context.Context, kind string) ([]item, error) {
 }
 
 // listRelations shows the relations of a keyspace: the named one, else the current one, else all but the system's.
-// The name * also selects all of those.
-func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...string) error {
+// The name * also selects all of those. Only with internal set does it list the system's unasked, and the views of change logs.
+func (s *shell) listRelations(ctx context.Context, keyspace string, internal bool, kinds ...string) error {
 	if err := s.connected(ctx); err != nil {
 		return err
 	}
@@ -218,7 +224,8 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 			return err
 		}
 		for _, it := range items {
-			if it.keyspace == keyspace || keyspace == "" && !isSystemKeyspace(it.keyspace) {
+			ofUser := !isSystemKeyspace(it.keyspace) && !schema.IsInternalKeyspace(it.keyspace)
+			if it.keyspace == keyspace || keyspace == "" && (internal || ofUser) {
 				rows = append(rows, []string{it.keyspace, it.name, kind})
 			}
 		}
@@ -235,6 +242,10 @@ func (s *shell) listRelations(ctx context.Context, keyspace string, kinds ...str
 		}
 		if known != nil {
 			heads = append(heads, "kind", "options")
+			rows = slices.DeleteFunc(rows, func(r []string) bool {
+				_, stored := known[item{r[0], r[1]}]
+				return !internal && !stored && r[2] == kindTable && strings.HasSuffix(r[1], "_scylla_cdc_log")
+			})
 			for i, r := range rows {
 				k := known[item{r[0], r[1]}]
 				rows[i] = append(r, k.name, k.options)

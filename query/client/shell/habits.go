@@ -82,7 +82,7 @@ var foreignCommands = byEachName(map[string]string{
 	`.databases`:                   `use SHOW DATABASES`,
 	`.schema .indexes .indices`:    `use \d NAME`,
 	`\di \ds`:                      `it requires a database; for a keyspace's table, use \d NAME`,
-	`\dS \dtS`:                     `outside a database, use DESCRIBE TABLES or \dt system`,
+	`\dS \dtS`:                     `outside a database, use \dtS`,
 	`\sv`:                          `use SELECT pg_get_viewdef('NAME');`,
 	`\df \sf`:                      `outside a database, use DESCRIBE FUNCTIONS or DESCRIBE FUNCTION NAME`,
 	`\dT`:                          `use DESCRIBE TYPES, or in a database SELECT typname FROM pg_type`,

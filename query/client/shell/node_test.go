@@ -70,3 +70,15 @@ func TestListingWithoutSQL(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestListsHideInternalTables(t *testing.T) {
+	db := nodetest.Start(t)
+	db.Exec(`CREATE KEYSPACE ks; CREATE TABLE ks.t (k int PRIMARY KEY) WITH cdc = true;
+		CREATE TABLE ks.own_scylla_cdc_log (k int PRIMARY KEY)`)
+	for command, internal := range map[string]bool{`\d`: false, `\dt`: false, `\dt ks`: false, "SHOW TABLES": false, `\dtS`: true} {
+		got := onNode(t, db, Options{Execute: command, Format: "csv"})
+		if strings.Contains(got, "ks,t_scylla_cdc_log,") != internal || !strings.Contains(got, "ks,own_scylla_cdc_log,") {
+			t.Errorf("%s: got %s", command, got)
+		}
+	}
+}

@@ -8,7 +8,7 @@ import "strings"
 type Ring struct {
 	Cluster string     `json:"cluster" doc:"the cluster's name"`
 	Epoch   uint64     `json:"epoch" doc:"number of the newest metadata entry that this node has applied"`
-	Nodes   []RingNode `json:"nodes" nullable:"false"`
+	Nodes   []RingNode `json:"nodes" nullable:"false" doc:"in the order of their addresses"`
 
 	Self string `json:"self,omitempty" doc:"host id of the node that answers"`
 
@@ -121,6 +121,9 @@ type RingNode struct {
 	DataBytes  uint64 `json:"data_bytes" doc:"live SSTables, plus the uncompressed writes that are not flushed yet"`
 	LogBytes   uint64 `json:"commit_log_bytes" doc:"including files kept for reuse"`
 	Unreported bool   `json:"unreported,omitempty" doc:"the node did not answer: its sizes are unknown, and the sums of hints are partial"`
+
+	Release string `json:"release,omitempty" doc:"of a node that is down, the last that it ran; missing if unknown"`
+	Emptied bool   `json:"emptied,omitempty" doc:"the node is down, and a node with an empty data directory runs at its address"`
 
 	Voter    bool `json:"voter,omitempty" doc:"the node is a metadata voter"`
 	Diverged bool `json:"diverged,omitempty" doc:"split brain: its metadata has diverged from that of the node that answers"`
