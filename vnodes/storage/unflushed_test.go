@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/row"
 )
 
 func TestUnflushedBytesMoveToTheSizeAtAFlush(t *testing.T) {
@@ -27,6 +28,7 @@ func TestUnflushedBytesMoveToTheSizeAtAFlush(t *testing.T) {
 func TestATableHasNoneOfItsNeighboursBytes(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
+	check(t, e.SetTables(map[row.StorageID]TableKind{1: OnDisk, 2: OnDisk, 3: OnDisk}, 10))
 	apply(t, e, insert(1, "k", "", 1, "v"))
 	for i := range 20 {
 		apply(t, e, insert(3, uint32Key(i), "", 1, "v"))
