@@ -176,13 +176,12 @@ func (n *instance) openTopology() error {
 func (n *instance) openCluster() (err error) {
 	c := n.cluster
 	n.log, err = metalog.Open(metalog.Options{
-		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger,
+		Self: c.self, Name: c.name, Store: system{n.engine}, Transport: n.transport, Logger: n.logger, Release: n.Release,
 		Book: c.book, Seeds: n.seeds, Invitations: n.splits.invitations, OnAddress: n.readdressed,
 		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
 		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline, BeforeApply: beforeApply(n.snapshots, n.topology),
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
-		Release: n.Release,
 	})
 	if err != nil {
 		return err
