@@ -124,6 +124,8 @@ func change(s *State, e *Entry) (next *State, target schema.Target, err error) {
 		next, err = setDatacenter(s, e.Datacenter, e.Ring)
 	case EntrySecret:
 		next, err = setSecret(s, e.Secret)
+	case EntrySetting:
+		next = changeSetting(s, e.Setting)
 	case EntryUpgrade:
 		next = new(*s) // Apply raises the version
 	}

@@ -85,6 +85,7 @@ func samples() map[string][]byte {
 	addClearanceSamples(all, st)
 	addAbsenceSamples(all, st)
 	addSecretSamples(all, st)
+	addSettingSamples(all, st)
 	return all
 }
 

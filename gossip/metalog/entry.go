@@ -55,10 +55,12 @@ const (
 	EntryCaughtUp
 	// EntrySecret replaces the cluster's secret by Secret, unless it has changed (secret.go).
 	EntrySecret
+	// EntrySetting sets or resets a setting of the cluster (settings.go).
+	EntrySetting
 )
 
 var kindNames = [...]string{"", "found", "add member", "set state", "remove member", "voters", "schema", "address", "move", "settle", "horizons", "upgrade", "reopen", "datacenter",
-	"raise spans", "reopen token", "confirm", "turn", "absent", "caught up", "secret"}
+	"raise spans", "reopen token", "confirm", "turn", "absent", "caught up", "secret", "setting"}
 
 // String is the kind's name in logs.
 func (k EntryKind) String() string {
@@ -97,6 +99,8 @@ type Entry struct {
 	Absences row.Absences
 	// Secret is what an EntrySecret sets.
 	Secret Secret
+	// Setting is what an EntrySetting does.
+	Setting SettingChange
 
 	// byOperator marks the EntryUpgrade of HoldUpgrade or FinishUpgrade for its proposer, and is not encoded. A hold
 	// doesn't stop such an entry, and it is written even if it changes nothing.
@@ -122,7 +126,7 @@ type Founding struct {
 // EntryVersion is the newest version of an entry, its first byte: who knows an older one stops at it, rather than take it otherwise than the others do.
 //
 //	offset  bytes  what
-//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of one of version 12 and of "datacenter", 17 of later changes and kinds, 19 of "secret", the cluster version of "found" and "upgrade", else 1
+//	     0      1  version: 2 of a "set state" from joining to normal, 3 of a schema change about indexes, 4 of "move", "settle" and an "add member" that replaces one, 5 of a schema change about roles, 6 of "horizons", 7 of a schema change with schema.More, 8 of an index of words or a view of SQL, 9 of the options replicated and column_blocks, 10 of later kinds, 11 of a DROP with its timestamp, 12 of schema.SQLChange, 13 of a schema change of version 9, 14 of one of version 10, 15 of one of version 11, 16 of one of version 12 and of "datacenter", 17 of later changes and kinds, 19 of "secret", 20 of "setting" and of a schema change of version 15, the cluster version of "found" and "upgrade", else 1
 //	     1      1  kind
 //	     2     16  proposal id
 //	    18         by kind:
@@ -146,6 +150,7 @@ type Founding struct {
 //	               absent         as settle
 //	               caught up      as settle, with ring epoch 0
 //	               secret         the secret (secret.go)
+//	               setting        the change (settings.go)
 //
 //	node:    host id (16), address, DC, rack, weight, state (1), tokens
 //	place:   1, rack, weight, tokens; or 0 if there is none
@@ -158,7 +163,7 @@ func (e *Entry) Version() byte {
 	switch {
 	case e.Kind == EntryUpgrade, e.Kind == EntryFound && e.Upgrade > 0:
 		return max(e.Upgrade, firstClusterVersion)
-	case len(e.Change) > 0 && e.Change[0] > 14:
+	case e.Kind > EntrySecret, len(e.Change) > 0 && e.Change[0] > 14:
 		return 20
 	case e.Kind > EntryCaughtUp: // all that version 18 lacks
 		return 19
@@ -261,6 +266,8 @@ func (e *Entry) Append(dst []byte) []byte {
 		dst = appendDatacenter(appendNumber(dst, e.Ring), e.Datacenter)
 	case EntrySecret:
 		dst = appendSecret(dst, e.Secret)
+	case EntrySetting:
+		dst = appendSettingChange(dst, e.Setting)
 	}
 	return dst
 }
@@ -314,6 +321,8 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		e.Ring, e.Datacenter = r.number(1<<64-1), r.datacenter()
 	case EntrySecret:
 		e.Secret = r.secret()
+	case EntrySetting:
+		e.Setting = r.settingChange()
 	default:
 		if r.Err == nil {
 			return nil, fmt.Errorf("%w: entry of %s", ErrUnknown, e.Kind)

@@ -300,7 +300,7 @@ func (l *Log) roomFor(was, next *schema.Catalog) error {
 func effect(st, next *State) bool {
 	return next.Horizons.Epoch != st.Horizons.Epoch || next.Catalog != st.Catalog || next.RingEpoch != st.RingEpoch ||
 		next.Version != st.Version || next.Confirmed != st.Confirmed || !slices.Equal(next.Voters, st.Voters) ||
-		next.Secret.Epoch != st.Secret.Epoch ||
+		next.Secret.Epoch != st.Secret.Epoch || next.Settings.Epoch != st.Settings.Epoch ||
 		!slices.EqualFunc(next.Absences, st.Absences, func(a, b row.Absence) bool { return a.Epoch == b.Epoch })
 }
 

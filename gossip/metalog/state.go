@@ -37,6 +37,7 @@ type State struct {
 	Lineage     []Fork             // one for each recovery, oldest first (lineage.go)
 	Absences    row.Absences       // the members that moves go on without (absence.go)
 	Secret      Secret
+	Settings    Settings
 
 	// Purging uses these while members are absent (clearance.go, turns.go).
 	Confirmed  uint64 // epoch of the last EntryConfirm
@@ -95,7 +96,7 @@ func (s *State) withRing() *State {
 // stateVersion is the newest version of a snapshot, its first byte.
 //
 //	offset  bytes  what
-//	     0      1  version: 10 after an EntrySecret, 9 where there are Absences, 8 after an EntryConfirm, 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
+//	     0      1  version: 11 after an EntrySetting, 10 after an EntrySecret, 9 where there are Absences, 8 after an EntryConfirm, 7 where there are split horizons or an Attendance, 6 where there are Datacenters or a Lineage, 5 where there is a cluster version, 4 where there are horizons, 3 where a member gets another place, 2 where one is removing, which older nodes don't know, else 1
 //	     1         generation, epoch, ring epoch (uvarints)
 //	     …     16  cluster id
 //	     …         name
@@ -110,8 +111,9 @@ func (s *State) withRing() *State {
 //	     …         from version 8: clearances (clearance.go) and turns (turns.go)
 //	     …         from version 9: absences (absence.go)
 //	     …         from version 10: the secret (secret.go)
+//	     …         from version 11: the settings (settings.go)
 //	     …         length and bytes of the catalog (vnodes/schema has their diagram)
-const stateVersion = 10
+const stateVersion = 11
 
 // Append writes the whole state, canonical: equal states have equal bytes. DecodeState reads it.
 func (s *State) Append(dst []byte) []byte {
@@ -157,10 +159,16 @@ func (s *State) Append(dst []byte) []byte {
 	if s.version() >= 10 {
 		dst = appendSecret(dst, s.Secret)
 	}
+	if s.version() >= 11 {
+		dst = appendSettings(dst, s.Settings)
+	}
 	return appendText(dst, string(s.Catalog.Append(nil)))
 }
 
 func (s *State) version() byte {
+	if s.Settings.Epoch > 0 {
+		return 11
+	}
 	if s.Secret.Epoch > 0 {
 		return 10
 	}
@@ -241,6 +249,9 @@ func DecodeState(b []byte) (*State, error) {
 	}
 	if v >= 10 {
 		s.Secret = r.secret()
+	}
+	if v >= 11 {
+		s.Settings = r.settings()
 	}
 	catalog := r.text()
 	if err := r.end("snapshot"); err != nil {
