@@ -243,7 +243,10 @@ func (e *Engine) runAllowed(ctx context.Context, s *Session, planned *plan.Plan,
 	if err := e.allow(s, planned); err != nil {
 		return nil, err
 	}
-	p.Identity = s.Identity
+	p.Identity, p.ScansForbiddenBy = s.Identity, ""
+	if !p.OwnRead {
+		p.ScansForbiddenBy = e.ScansForbiddenBy(s)
+	}
 	if _, ok := planned.Body.(planner.SetLanguage); ok { // it is no part of a transaction
 		return e.runBody(ctx, s, planned, p)
 	}

@@ -26,6 +26,17 @@ func (e *Engine) levelTimeout(s *Session) time.Duration {
 	return e.exec.Catalog().Roles.EffectiveLevel(s.Identity).Timeout
 }
 
+// ScansForbiddenBy returns the name of the service level that forbids a session to scan tables, or "".
+func (e *Engine) ScansForbiddenBy(s *Session) string {
+	if s.Identity == "" || s.Internal {
+		return ""
+	}
+	if level := e.exec.Catalog().Roles.EffectiveLevel(s.Identity); level.NoScans {
+		return level.ScansFrom
+	}
+	return ""
+}
+
 // WithLevelTimeout returns a context in which each read and write has the timeout of a session's service level, if it
 // has one. Protocols whose requests are not statements call it.
 func (e *Engine) WithLevelTimeout(ctx context.Context, s *Session) context.Context {

@@ -238,6 +238,9 @@ func serviceLevelStatements(roles *schema.Roles) (statements []string) {
 		if level.Timeout != 0 {
 			create += fmt.Sprintf(" AND timeout = %dms", level.Timeout.Milliseconds())
 		}
+		if level.NoScans {
+			create += " AND allow_scans = false"
+		}
 		statements = append(statements, create)
 	}
 	for _, name := range roles.Names() {

@@ -52,7 +52,7 @@ func TestOwnersAndPrivilegesAreRestored(t *testing.T) {
 		`ALTER TABLE db."old/%2F" OWNER TO ann`, `CREATE TYPE db."@/" AS ENUM ('a')`, `ALTER TYPE db."@/" OWNER TO bob`,
 		"GRANT USAGE ON SEQUENCE db__s.t_id_seq, db.q TO PUBLIC", "REVOKE USAGE ON SCHEMA db__s FROM PUBLIC",
 		"REVOKE CONNECT ON DATABASE db FROM PUBLIC", "GRANT CREATE, CONNECT ON DATABASE db TO bob",
-		"CREATE SERVICE LEVEL 'L' WITH shares = 5 AND timeout = 1m AND workload_type = 'batch'",
+		"CREATE SERVICE LEVEL 'L' WITH shares = 5 AND timeout = 1m AND workload_type = 'batch' AND allow_scans = false",
 		"CREATE SERVICE LEVEL unused", "ATTACH SERVICE LEVEL 'L' TO bob")
 	grants := func() (all []string) {
 		roles := c.catalog().Roles

@@ -30,13 +30,16 @@ import (
 // So has 13, that of the steps ExpectEnum and ExpectTable, of the changes that carry them, of SQLChange.Touch, of More.Recovery,
 // of RoleDef.SQL, of More.Factors, of SetProperties, of the names in names.go, of identities with options, and of service levels.
 // So has 14, that of missing values.
-// So has 15, that of RoleDef.EndToken, of LogChange.Shows, and of a user type whose name is quoted or long.
+// So has 15, that of RoleDef.EndToken, of LogChange.Shows, of a user type whose name is quoted or long, of the option
+// allow_scans, and of a transaction that has one of these.
 const changeVersion = 15
 
 // Version is the first byte of the change's bytes.
 func (c *Change) Version() byte {
 	switch class, _ := IndexClass(c.Index.Using); {
-	case c.Role.EndToken != nil, c.More.Log != nil && c.More.Log.Shows, c.addsUnusualTypeName():
+	case c.Role.EndToken != nil, c.More.Log != nil && c.More.Log.Shows, c.addsUnusualTypeName(), c.setsScans():
+		return 15
+	case c.More.Draft != nil && slices.ContainsFunc(c.More.Draft.Changes, EncodedChange.hasVersion15):
 		return 15
 	case c.More.SQL.changesMissing():
 		return 14
@@ -82,6 +85,8 @@ func (c *Change) Version() byte {
 	}
 	return 1
 }
+
+func (ch EncodedChange) hasVersion15() bool { return len(ch) > 0 && ch[0] >= 15 }
 
 const (
 	flagIfExists = 1 << iota

@@ -11,7 +11,7 @@ import (
 // MaxEndedTokens bounds the list of a role. Beyond it, all tokens end that expire no later than the first on the list.
 const MaxEndedTokens = 1000
 
-// privateLayout is the version of a catalog that has an ended token, or a ChangeLog.Shown.
+// privateLayout is the version of a catalog that has an ended token, a ChangeLog.Shown, or a level with NoScans.
 const privateLayout = 16
 
 // TokenEnd ends a token of a role.

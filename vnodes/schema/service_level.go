@@ -24,6 +24,7 @@ const (
 	OptionShares   = "shares"
 	OptionTimeout  = "timeout"
 	OptionWorkload = "workload_type"
+	OptionScans    = "allow_scans"
 )
 
 // serviceLevelsLayout is the version of a catalog that has service levels.
@@ -44,20 +45,22 @@ var workloadNames = []string{"unspecified", "interactive", "batch"}
 // String returns the value of workload_type.
 func (w Workload) String() string { return workloadNames[w] }
 
-// ServiceLevel says how the requests of the roles that it is attached to are scheduled, and how long they may take.
+// ServiceLevel says how the requests of the roles that it is attached to are scheduled, how long they may take,
+// and whether they may scan tables.
 type ServiceLevel struct {
 	Name     string
 	Shares   int           // 1 to MaxShares
 	Timeout  time.Duration // 0: the node's timeouts apply
 	Workload Workload
+	NoScans  bool // allow_scans is false
 }
 
 // EffectiveLevel combines the service levels of a role and of the roles that it has been granted, as ScyllaDB does: the
-// fewest shares, the shortest timeout, and batch before interactive. Name is the level that the shares come from, or ""
-// if there is no level.
+// fewest shares, the shortest timeout, and batch before interactive. Scans are forbidden if any level forbids them. Name
+// is the level that the shares come from, or "" if there is no level.
 type EffectiveLevel struct {
 	ServiceLevel
-	TimeoutFrom, WorkloadFrom string // names of levels
+	TimeoutFrom, WorkloadFrom, ScansFrom string // names of levels
 }
 
 var defaultLevel = &EffectiveLevel{ServiceLevel: ServiceLevel{Shares: MaxShares}}
@@ -81,7 +84,7 @@ func combineLevels(byName map[string]*Role, levels map[string]ServiceLevel, role
 			continue
 		}
 		if e == defaultLevel {
-			e = &EffectiveLevel{l, l.Name, l.Name}
+			e = &EffectiveLevel{l, l.Name, l.Name, l.Name}
 		}
 		if l.Shares < e.Shares {
 			e.Shares, e.Name = l.Shares, l.Name
@@ -91,6 +94,9 @@ func combineLevels(byName map[string]*Role, levels map[string]ServiceLevel, role
 		}
 		if l.Workload > e.Workload {
 			e.Workload, e.WorkloadFrom = l.Workload, l.Name
+		}
+		if l.NoScans && !e.NoScans {
+			e.NoScans, e.ScansFrom = true, l.Name
 		}
 	}
 	return e
@@ -152,13 +158,34 @@ func (l *ServiceLevel) Set(option, value string) (err error) {
 			return invalid("workload_type must be 'interactive', 'batch' or null (got %.40q)", value)
 		}
 		l.Workload = Workload(max(i, 0))
+	case OptionScans:
+		l.NoScans = strings.EqualFold(value, "false")
+		if !l.NoScans && !null && !strings.EqualFold(value, "true") {
+			return invalid("allow_scans must be true, false or null (got %.40q)", value)
+		}
 	default:
-		return invalid("Unknown option %.40q: a service level has shares, timeout and workload_type", option)
+		return invalid("Unknown option %.40q: a service level has shares, timeout, workload_type and allow_scans", option)
 	}
 	return err
 }
 
 func (op Op) isOnServiceLevel() bool { return op >= CreateServiceLevel && op <= DetachServiceLevel }
+
+// setsScans reports whether the change names the option allow_scans.
+func (c *Change) setsScans() bool {
+	_, named := c.Options[OptionScans]
+	return named && c.Op.isOnServiceLevel()
+}
+
+// forbidsScans reports whether some service level forbids scans.
+func (r *Roles) forbidsScans() bool {
+	for _, l := range r.allLevels() {
+		if l.NoScans {
+			return true
+		}
+	}
+	return false
+}
 
 // applyServiceLevel is applyRole for the changes of service levels.
 func (c *Catalog) applyServiceLevel(ch *Change) (*Catalog, error) {
@@ -217,17 +244,24 @@ func (r *Roles) checkNewLevel(name string) error {
 	return nil
 }
 
+// noScansFlag is added to the stored workload of a level that forbids scans, in a catalog of version 16.
+const noScansFlag = 4
+
 // appendLevels writes what follows the roles in a catalog of version 14, and nothing if there is no service level:
 //
-//	| count, then by name | name | shares | timeout, ms | workload | | map from roles to their levels |
+//	| count, then by name | name | shares | timeout, ms | workload, noScansFlag | | map from roles to their levels |
 func (r *Roles) appendLevels(dst []byte) []byte {
 	if len(r.allLevels()) == 0 {
 		return dst
 	}
 	dst = appendNumber(dst, len(r.levels))
 	for _, l := range r.ServiceLevels() {
+		flags := int(l.Workload)
+		if l.NoScans {
+			flags |= noScansFlag
+		}
 		dst = appendNumber(appendString(dst, l.Name), l.Shares)
-		dst = appendNumber(appendNumber(dst, int(l.Timeout.Milliseconds())), int(l.Workload))
+		dst = appendNumber(appendNumber(dst, int(l.Timeout.Milliseconds())), flags)
 	}
 	attached := map[string]string{}
 	for name, role := range r.byName {
@@ -244,8 +278,9 @@ func (r *reader) serviceLevels(roles map[string]*Role) map[string]ServiceLevel {
 	for n := r.count("service levels"); n > 0 && r.Err == nil; n-- {
 		l := ServiceLevel{Name: r.string("service level"), Shares: int(r.number("shares", MaxShares))}
 		l.Timeout = time.Duration(r.number("timeout", uint64(MaxTimeout.Milliseconds()))) * time.Millisecond
-		l.Workload = Workload(r.number("workload type", uint64(WorkloadBatch)))
-		if levels[l.Name] = l; l.Name == "" || l.Shares == 0 {
+		flags := r.number("workload type", uint64(WorkloadBatch)|noScansFlag)
+		l.Workload, l.NoScans = Workload(flags&^noScansFlag), flags&noScansFlag != 0
+		if levels[l.Name] = l; l.Name == "" || l.Shares == 0 || l.Workload > WorkloadBatch {
 			r.fail("service level")
 		}
 	}

@@ -32,11 +32,13 @@ func TestServiceLevels(t *testing.T) {
 		want   EffectiveLevel
 	}{
 		{Change{Op: CreateServiceLevel, Name: "olap", IfExists: true},
-			EffectiveLevel{ServiceLevel{"olap", 200, short, WorkloadBatch}, "oltp", "olap"}},
+			EffectiveLevel{ServiceLevel{"olap", 200, short, WorkloadBatch, false}, "oltp", "olap", "oltp"}},
+		{levelChange(AlterServiceLevel, "olap", "", "allow_scans", "false"),
+			EffectiveLevel{ServiceLevel{"olap", 200, short, WorkloadBatch, true}, "oltp", "olap", "olap"}},
 		{levelChange(AlterServiceLevel, "oltp", "", "timeout", "null", "shares", "7"),
-			EffectiveLevel{ServiceLevel{"oltp", 7, time.Minute, WorkloadBatch}, "olap", "olap"}},
+			EffectiveLevel{ServiceLevel{"oltp", 7, time.Minute, WorkloadBatch, true}, "olap", "olap", "olap"}},
 		{levelChange(DropServiceLevel, "olap", ""),
-			EffectiveLevel{ServiceLevel{"oltp", 7, 0, WorkloadInteractive}, "oltp", "oltp"}},
+			EffectiveLevel{ServiceLevel{"oltp", 7, 0, WorkloadInteractive, false}, "oltp", "oltp", "oltp"}},
 		{levelChange(DetachServiceLevel, "", "ann"), *defaultLevel},
 		{create, *defaultLevel}, // DROP has detached the former level of this name
 	} {
@@ -54,4 +56,13 @@ func TestServiceLevels(t *testing.T) {
 			t.Errorf("a lookup allocates %v times", n)
 		}
 	}
+}
+
+func TestForbiddingScansWaitsForTheUpgrade(t *testing.T) {
+	create := levelChange(CreateServiceLevel, "app", "", "allow_scans", "false")
+	commit := Change{Op: ChangeDraft, More: More{Draft: &DraftChange{Changes: []EncodedChange{create.Append(nil)}}}}
+	if create.Version() != 15 || commit.Version() != 15 {
+		t.Errorf("the change has version %d, and its transaction %d", create.Version(), commit.Version())
+	}
+	golden(t, "catalog-no-scans", apply(t, Empty(), create).Append(nil))
 }

@@ -21,7 +21,7 @@ import (
 //	column:   | name | id | kind | position+1 | desc | type |
 //	index:    | name | storage id | column | target | using | options map |
 //
-// The first byte is the version: 16, laid out as 15, where a role has ended tokens, or a log has Shown.
+// The first byte is the version: 16, laid out as 15, where a role has ended tokens, a log has Shown, or a service level forbids scans.
 // 15, laid out as 14, where a column has a missing value. It may have no service levels.
 // 14, laid out as 13, where service levels follow the roles (Roles.appendLevels).
 // 13 where there is a draft, a CHECK has a name, a log has a Loss, or a table has a PartOf
@@ -51,6 +51,9 @@ func (c *Catalog) Append(dst []byte) []byte {
 
 // storedVersion is the first byte that Append writes.
 func (c *Catalog) storedVersion() byte {
+	if c.Roles.forbidsScans() {
+		return max(c.version(), privateLayout)
+	}
 	if len(c.Roles.allLevels()) > 0 {
 		return max(c.version(), serviceLevelsLayout)
 	}

@@ -307,7 +307,7 @@ func (r *productRun) toggleRole(productStep) stepOutcome {
 	statements := []string{
 		"CREATE ROLE readers", "CREATE ROLE ann", "ALTER ROLE ann WITH LOGIN = true",
 		"GRANT readers TO ann", "GRANT SELECT ON ALL KEYSPACES TO readers",
-		"CREATE SERVICE LEVEL slow WITH timeout = 1m", "ALTER SERVICE LEVEL slow WITH shares = 100",
+		"CREATE SERVICE LEVEL slow WITH timeout = 1m", "ALTER SERVICE LEVEL slow WITH shares = 100 AND allow_scans = false",
 		"ATTACH SERVICE LEVEL slow TO readers",
 	}
 	if r.role = !r.role; !r.role {

@@ -77,6 +77,11 @@ type Params struct {
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
 
+	// ScansForbiddenBy names the service level of Identity that forbids scans, or is "". The engine sets it.
+	ScansForbiddenBy string
+	// OwnRead says that the node reads for itself, as when a schema change checks the rows. Such a read may scan.
+	OwnRead bool
+
 	// NeedsRow says that the client could take an empty page for the end of the result.
 	NeedsRow bool
 	// FromDriver says that a CQL driver has encoded the values, which may send milliseconds for any timestamp.

@@ -113,6 +113,8 @@ func (r *request) guardSelect(sel *plan.Select) error {
 	case sel.Filtering && !g.AllowFiltering && !system:
 		return violated("allow_filtering", "Querying with ALLOW FILTERING is not allowed. ALLOW FILTERING can potentially visit all the data in the table and "+
 			"have unpredictable performance.")
+	case r.params.ScansForbiddenBy != "" && sel.Scans():
+		return ScanRefusal(r.params.Identity, r.params.ScansForbiddenBy, sel.Table.FullName())
 	case sel.GroupBy > 0 && !g.GroupBy:
 		return violated("group_by", "GROUP BY functionality is not allowed")
 	}

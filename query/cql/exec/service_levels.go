@@ -61,7 +61,7 @@ func (r *roleRequest) listServiceLevels(st *cql.ListServiceLevels) (_ *Result, e
 	default:
 		var level schema.ServiceLevel
 		level, err = roles.ServiceLevel(st.Name.Name)
-		out.row(levelValues(level)...)
+		out.row(append(levelValues(level), allowsScans(level))...)
 	}
 	if err != nil {
 		return nil, err
@@ -81,6 +81,7 @@ func (t *table) effectiveLevel(roles *schema.Roles, role string) error {
 	t.row([]byte(schema.OptionWorkload), []byte(level.WorkloadFrom), []byte(level.Workload.String()))
 	t.row([]byte(schema.OptionTimeout), []byte(level.TimeoutFrom), timeout)
 	t.row([]byte(schema.OptionShares), []byte(level.Name), []byte(strconv.Itoa(level.Shares)))
+	t.row([]byte(schema.OptionScans), []byte(level.ScansFrom), []byte(strconv.FormatBool(!level.NoScans)))
 	return nil
 }
 
@@ -98,7 +99,8 @@ func (t *table) allLevels(levels []schema.ServiceLevel) {
 		total += level.Shares
 	}
 	for _, level := range levels {
-		t.row(append(levelValues(level), fmt.Appendf(nil, "%.2f%%", 100*float64(level.Shares)/float64(total)))...)
+		percentage := fmt.Appendf(nil, "%.2f%%", 100*float64(level.Shares)/float64(total))
+		t.row(append(levelValues(level), percentage, allowsScans(level))...)
 	}
 }
 
@@ -111,6 +113,15 @@ func levelValues(level schema.ServiceLevel) [][]byte {
 		workload = []byte(level.Workload.String())
 	}
 	return [][]byte{[]byte(level.Name), timeout, workload, types.AppendInt32(nil, int32(level.Shares))}
+}
+
+func allowsScans(level schema.ServiceLevel) []byte { return types.AppendBool(nil, !level.NoScans) }
+
+// ScanRefusal is the error of a request that would scan a table, although a service level of its role forbids that.
+func ScanRefusal(role, level, table string) error {
+	return refused("Service level %[1]s forbids role %[2]s to scan, and this request would read all of %[3]s: "+
+		"restrict the partition key or an indexed column, use another role, "+
+		"or have a superuser run ALTER SERVICE LEVEL %[1]s WITH allow_scans = true", types.QuoteName(level), types.QuoteName(role), table)
 }
 
 // UsingTimeout returns a statement's USING TIMEOUT with some bound values, or 0.

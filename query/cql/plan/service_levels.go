@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// serviceLevelColumns returns ScyllaDB's result columns for a LIST.
+// serviceLevelColumns returns the result columns of a LIST: ScyllaDB's, and then allow_scans.
 func serviceLevelColumns(st *cql.ListServiceLevels) []ColumnSpec {
 	column := func(name string, t *types.Type) ColumnSpec {
 		return ColumnSpec{Keyspace: "system_auth", Table: "service_levels", Name: name, Type: t}
@@ -27,7 +27,7 @@ func serviceLevelColumns(st *cql.ListServiceLevels) []ColumnSpec {
 	if st.Name == nil {
 		columns = append(columns, text("percentage of all service level shares"))
 	}
-	return columns
+	return append(columns, column(schema.OptionScans, types.BooleanType))
 }
 
 // addTimeout plans a USING TIMEOUT, which may be nil.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/formats/attribute"
 	"github.com/nodedb/nodedb/query/server/dynamodb/expression"
 	"github.com/nodedb/nodedb/vnodes"
@@ -247,6 +248,9 @@ func (c *call) scan(r *scanRequest) (any, error) {
 	s, err := c.parseSearch(&r.searchRequest, &scope, r.ScanFilter)
 	if err = cmp.Or(err, scope.Finish()); err != nil {
 		return nil, err
+	}
+	if level := c.Engine.ScansForbiddenBy(c.session); level != "" {
+		return nil, exec.ScanRefusal(c.session.Identity, level, s.t.name)
 	}
 	switch s.spec.Range = wholeRing; {
 	case r.Segment == nil && r.TotalSegments == nil:

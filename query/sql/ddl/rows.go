@@ -80,6 +80,7 @@ func (q *querier) eachRow(text string, level consistency.Level, visit rowFunc) e
 
 func (q *querier) eachRowOf(ctx context.Context, p *plan.Plan, level consistency.Level, visit rowFunc) error {
 	params := q.paramsAt(level)
+	params.OwnRead = params.Filling != exec.FillsTable // the query of CREATE TABLE … AS is the client's
 	for {
 		res, err := q.engine.Run(ctx, p, params)
 		if err != nil {

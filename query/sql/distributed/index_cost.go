@@ -65,10 +65,15 @@ func (q *query) KeysOf(x *eval.Run, s *sql.Scan) *sql.Keys {
 	return remember(q, &q.shared.keys, s, func() *sql.Keys { return s.ChooseKeys(x) })
 }
 
+// mayScan reports whether ringScan.report lets the query go on. If not, an index is used however many rows it finds.
+func (q *query) mayScan() bool {
+	return q.exec.Guardrails().AllowFiltering && q.terms.ScansForbiddenBy == ""
+}
+
 // ScanCost implements sql.Cluster.
 func (q *query) ScanCost(t *schema.Table) float64 {
 	node, ok := q.Runner.exec.Cluster().(indexed)
-	if !ok || !q.exec.Guardrails().AllowFiltering {
+	if !ok || !q.mayScan() {
 		return math.Inf(1)
 	}
 	return remember(q, &q.shared.sizes, t, func() float64 { return rowsOf(node, t) }) / rowsPerEntry
@@ -122,13 +127,13 @@ func (q *query) probe(t *schema.Table, sample []storeapi.Lead, all int) float64 
 	}
 	few := float64(fewEntries)
 	entries := count(few)
-	if all > fewWalks && q.exec.Guardrails().AllowFiltering && !isSorted(t, sample[0]) {
+	if all > fewWalks && q.mayScan() && !isSorted(t, sample[0]) {
 		// Each value is looked for in each range of the ring that has other owners, which a scan reads once.
 		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > q.ScanCost(t) {
 			return math.Inf(1)
 		}
 	}
-	if entries <= few || !q.exec.Guardrails().AllowFiltering {
+	if entries <= few || !q.mayScan() {
 		return entries
 	}
 	most := q.ScanCost(t)

@@ -41,6 +41,8 @@ type terms struct {
 	// The coordinator decides what the role may see. Another node may have no authorizer, or older grants.
 	Enforced bool  `msgpack:",omitempty"` // the permissions of Identity count
 	Masked   []int `msgpack:",omitempty"` // the numbers of the scans that read through masks
+
+	ScansForbiddenBy string `msgpack:",omitempty"` // see exec.Params
 }
 
 // query is one run of a statement.

@@ -369,6 +369,9 @@ type ringScan struct {
 
 // report is the one place at which a query is found to scan a whole table.
 func (r ringScan) report() {
+	if level := r.q.terms.ScansForbiddenBy; level != "" {
+		eval.Fail(exec.ScanRefusal(r.q.terms.Identity, level, r.node.Table.FullName()))
+	}
 	if !r.q.exec.Guardrails().AllowFiltering {
 		eval.Failf("guardrail allow_filtering violated: the query would read all of %s (allow_filtering_enabled); "+
 			"restrict the partition key", r.node.Table.FullName())
