@@ -108,7 +108,7 @@ func (n *instance) startGossip(ctx context.Context) error {
 		return busy("gossip_port", err)
 	}
 	if bound, ok := g.(interface{ Port() int }); ok && c.GossipPort == 0 {
-		c.GossipPort = bound.Port()
+		n.settings.Amend(func() { c.GossipPort = bound.Port() })
 		n.cluster.book.SetOwn(n.network.Endpoints(c))
 	}
 	n.gossip = g

@@ -86,12 +86,10 @@ func TestSettingsReachTheThrottles(t *testing.T) {
 		"anti_entropy_throttle": &p.Repair, "stream_throughput_outbound": &p.Streaming,
 		"hinted_handoff_throttle": &p.Hints, "batchlog_replay_throttle": &p.BatchLog,
 	} {
-		next, err := n.cluster.Config().Changed(name, "3MiB")
-		if err != nil {
+		before, _ := limit.Rate()
+		if err := n.settings.SetOnNode(name, "3MiB"); err != nil {
 			t.Fatal(err)
 		}
-		before, _ := limit.Rate()
-		n.tune(next)
 		if after, _ := limit.Rate(); before == 0 || after != 3<<20 {
 			t.Errorf("%s went from %d to %d", name, before, after)
 		}

@@ -111,7 +111,7 @@ func (n *instance) serveClients(ctx, life context.Context) error {
 		engine.Memory().Reclaim = engine.SQL().Reclaim
 	}
 	n.doors.engine, n.doors.objects = engine, newObjectStore(n, engine)
-	n.tune(n.Config)
+	n.settings.tuneStatements(engine)
 	n.cluster.sql.Store(engine.SQL())
 	engine.Drafts().Recover(ctx, n.cluster.self)
 	if err := n.initScripts().Run(ctx, engine); err != nil {

@@ -99,6 +99,7 @@ type Options struct {
 type instance struct {
 	Options
 	logger      *slog.Logger
+	settings    liveSettings
 	engine      *storage.Engine
 	clock       *clock.HLC
 	transport   Transport

@@ -26,8 +26,11 @@ import (
 var storeChanged = fault.New("node/store-changed")
 
 // beforeApply returns what must be done before a state of the metadata log is stored, because a crash would skip it later.
-func beforeApply(snapshots *snapshot.Keeper, moves *topology.Manager) func(context.Context, *metalog.State, *metalog.State) error {
+func beforeApply(
+	settings liveSettings, snapshots *snapshot.Keeper, moves *topology.Manager,
+) func(context.Context, *metalog.State, *metalog.State) error {
 	return func(ctx context.Context, st, next *metalog.State) error {
+		settings.follow(st) // the log may get here before the start has published st
 		if err := snapshots.BeforeDrop(ctx, st, next); err != nil {
 			return err
 		}
@@ -44,6 +47,7 @@ func (n *instance) applied(st *metalog.State, target schema.Target) {
 	if n.cluster.View().Epoch > st.Epoch {
 		return
 	}
+	n.settings.follow(st)
 	n.snapshots.KeepLogs(n.cluster.published, st)
 	last := cmp.Or(n.cluster.published, &metalog.State{})
 	if last.Generation != st.Generation {

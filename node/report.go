@@ -40,7 +40,8 @@ func (n *instance) report() peers.Report {
 
 // vitals collects what nodedb doctor checks on this node.
 func (n *instance) vitals() *doctor.Vitals {
-	v := doctor.Machine(n.Config, n.FS)
+	v := doctor.Machine(n.cluster.Config(), n.FS)
+	v.Settings = n.settings.common()
 	v.Schema = n.cluster.Catalog().Digest
 	v.Release, v.OpenFiles, v.Memory = n.Release, int64(resources.OpenFileLimit()), n.Host.Machine.Memory
 	v.DiskFull, v.ClockRefused = n.engine.Room() != nil, n.clock.Trusted() != nil

@@ -66,6 +66,7 @@ var who = map[string]string{
 	"influx-ping": "everybody", "influx-health": "everybody", "influx-write": "grants", "influx-write-v2": "grants", "influx-query": "grants",
 	"livez": "everybody", "readyz": "everybody", "accessKey": "logins", "accessKeys": "logins", "revokeAccessKey": "logins",
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
+	"resetSetting": "superusers", "clusterSettings": "superusers", "changeClusterSetting": "superusers", "resetClusterSetting": "superusers",
 	"jobs": "superusers", "profile": "superusers", "usage": "superusers", "moveSpan": "superusers", "splitSpans": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",
 	"snapshots": "superusers", "takeSnapshot": "superusers", "cutSnapshot": "superusers", "lockWaits": "superusers",

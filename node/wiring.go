@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"time"
@@ -26,7 +25,6 @@ import (
 	"github.com/nodedb/nodedb/hints"
 	"github.com/nodedb/nodedb/node/admin"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
-	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/node/host/resources"
 	"github.com/nodedb/nodedb/node/maintenance/failover"
 	"github.com/nodedb/nodedb/node/maintenance/handoff"
@@ -133,7 +131,7 @@ func (n *instance) openTransport() error {
 		Self: id, Datacenter: n.Config.Datacenter, Transport: n.transport, Peer: n.cluster.peerByID,
 	})
 	measureInternode(n.metrics, transport, n.forwarder.Stats())
-	n.cluster.settings.Store(n.Config)
+	n.settings = openSettings(n)
 	n.cluster.traces = trace.New(vnodes.ParseAddress(book.Own().Peer), n.Host.Wall, n.cluster.shareTrace)
 	n.cluster.view.Store(view.New(0, vnodes.NewRing(0, nil), schema.Empty()))
 	return nil
@@ -180,7 +178,7 @@ func (n *instance) openCluster() (err error) {
 		Book: c.book, Seeds: n.seeds, Invitations: n.splits.invitations, OnAddress: n.readdressed,
 		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
-		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline, BeforeApply: beforeApply(n.snapshots, n.topology),
+		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline, BeforeApply: beforeApply(n.settings, n.snapshots, n.topology),
 		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
 	})
 	if err != nil {
@@ -197,8 +195,8 @@ func (n *instance) openCluster() (err error) {
 	n.handoff = &handoff.Deliverer{Self: c.self, Cluster: c, Log: n.log, Forwarded: n.metrics.Counter("nodedb_hints_forwarded_total",
 		"Hints delivered to a partition's current replicas in place of their target.")}
 	n.hints, err = hints.Open(hints.Options{
-		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, "hints"), MaxBytes: int64(n.Config.MaxHintsSizePerHost),
-		MaxAge: time.Duration(n.Config.MaxHintWindow), Pacer: n.jobs.Pacer,
+		FS: n.FS, Dir: n.FS.PathJoin(n.Config.Data, "hints"), MaxBytes: c.Config().MaxHintsSizePerHost,
+		MaxAge: time.Duration(c.Config().MaxHintWindow), Pacer: n.jobs.Pacer,
 		Now:    func() time.Time { return time.UnixMicro(n.clock.Steady()) }, // a wall clock that jumps must not age hints
 		Logger: n.logger, Deliver: n.handoff.Deliver, Alive: n.handoff.CanDeliver, Metrics: n.metrics, Fatal: n.fatal,
 		Room: n.engine.Room, RoundTrip: n.transport.RoundTrip,
@@ -261,6 +259,7 @@ func (n *instance) extendCoordinator() {
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
 	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storeapi.Decided) }
+	n.settings.tuneRequests(core, n.hints)
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.cluster.coordinator, n.cluster.txn = core, n.txn
 	n.cluster.locks = locks.New(&core.Options, func() []vnodes.HostID { return n.log.State().Voters })
@@ -280,9 +279,10 @@ func (n *instance) serveTransport() error {
 		Self: c.self, Config: n.Config, Release: n.Release, Compatible: cassandraRelease, Started: n.started,
 		Cluster: c, Store: n.engine, Clock: n.clock, Transport: n.transport, Log: n.log, Coordinator: n.coordinator,
 		Repairer: n.repairer, Purger: n.purger.Load(), Peers: n.peers, Topology: n.topology, Snapshots: n.snapshots,
-		Activity: &n.activity, Logger: n.logger, LogLevel: n.LogLevel, NewID: n.Host.NewID, Wall: n.Host.Wall,
+		Activity: &n.activity, Logger: n.logger, Settings: n.settings.Current, NewID: n.Host.NewID, Wall: n.Host.Wall,
 		Ready: func() bool { return n.ready.Load() && n.endDrain.Load() == nil }, Lifetime: n.lifetime,
-		Tune: n.tune, Go: c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
+		AwaitApplied: func(ctx context.Context, st *metalog.State) { c.agree(ctx, st, false) },
+		Go:           c.waits.Go, Fatal: n.fatal, BackedUp: n.backups.full.set,
 		Transactions: n.txn, Entries: n.index, Jobs: n.jobs, Failover: n.failover.Manager,
 		Indexes: c.transactional.Load(), Changes: c.Changes, ReadOnly: n.ReadOnly, KeptCommits: n.replica.Acceptor.KeptCommits, LockWaits: c.LockWaits,
 		Executor: func() *exec.Executor { return n.Engine().Executor() },
@@ -317,24 +317,6 @@ func (n *instance) serveTransport() error {
 		n.transport.Serve()
 	}
 	return err
-}
-
-// tune passes the live settings to the parts that use them. Calls must not overlap.
-func (n *instance) tune(c *config.Config) {
-	n.cluster.settings.Store(c)
-	n.coordinator.SetTimeouts(coordinator.Timeouts{
-		Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
-	})
-	n.coordinator.SetHotThreshold(c.HotPartitionThreshold)
-	n.hints.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})
-	setThrottles(n.jobs.Pacer, c)
-	n.activity.SetSlow(time.Duration(c.SlowQueryTimeout))
-	n.doors.engine.SetGuardrails(&c.Guardrails)
-	n.doors.engine.SetTraceProbability(float64(c.TraceProbability))
-	var level slog.Level
-	if n.LogLevel != nil && level.UnmarshalText([]byte(c.LogLevel)) == nil {
-		n.LogLevel.Set(level)
-	}
 }
 
 // openFailover builds the part that begins failovers, and keeps data from crossing between diverged histories.

@@ -88,7 +88,7 @@ type API struct {
 	Activity     *activity.Board
 	Jobs         *background.Runner
 	Logger       *slog.Logger
-	LogLevel     *slog.LevelVar // nil: log_level can't be changed
+	Settings     *config.Current
 	NewID        func() [16]byte
 	Wall         func() time.Time
 	ReadOnly     string // why the routes that change something are refused; "": they are not
@@ -106,8 +106,8 @@ type API struct {
 	Ready func() bool
 	// Lifetime ends when the node has stopped, and has closed its store.
 	Lifetime context.Context
-	// Tune puts changed settings in force.
-	Tune func(*config.Config)
+	// AwaitApplied returns when the live members have applied a state, or ctx ends.
+	AwaitApplied func(context.Context, *metalog.State)
 	// Go runs a function on a goroutine that the node waits for before it closes the store.
 	Go func(func())
 	// BackedUp records when a backup of all tables succeeded.
@@ -116,7 +116,6 @@ type API struct {
 	Fatal func(error)
 
 	ingesting sync.Mutex // one restored file at a time
-	tuning    sync.Mutex // one change of a setting at a time
 
 	cuts sync.Map // *cut by the name of its snapshot
 
@@ -135,6 +134,7 @@ func (a *API) Routes() []httpapi.Extra {
 	routes = append(routes, a.logRoutes()...)
 	routes = append(routes, failoverRoutes(a.Failover)...)
 	routes = append(routes, upgradeRoutes(a.Log)...)
+	routes = append(routes, settingRoutes{a}.routes()...)
 	for i := range routes {
 		routes[i] = WithStoredNames(func() *schema.Catalog { return a.Cluster.Catalog() }, routes[i])
 		if job, ok := routeJobs[routes[i].ID]; ok {

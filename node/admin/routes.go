@@ -116,9 +116,6 @@ func (a *API) operatorRoutes() []httpapi.Extra {
 		jsonRoute(http.MethodGet, "/v1/slow", "slow", "List this node's slow statements", "", a.slowStatements),
 		jsonRoute(http.MethodGet, "/v1/node/histograms", "histograms", "Show latencies and partition sizes on this node, by table", "", a.histograms,
 			tablesParameter),
-		jsonRoute(http.MethodGet, "/v1/settings", "settings", "List this node's settings, and which of them can be changed while it runs", "", a.listSettings),
-		jsonRoute(http.MethodPost, "/v1/settings/{name}", "changeSetting", "Change a setting of this node until it restarts", "", a.changeSetting,
-			httpapi.Text("value", "the new value").Required()),
 	)
 }
 

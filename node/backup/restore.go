@@ -107,6 +107,9 @@ func (r *restoring) run(ctx context.Context, asked request) error {
 	if err := r.compareCatalogs(ctx); err != nil || r.forMount {
 		return err
 	}
+	if r.allRoles {
+		r.noteSettings(ctx)
+	}
 	if err = r.checkBuckets(ctx); err != nil && len(r.missing) > 0 {
 		return fmt.Errorf("%w\nAlso missing: %s", err, strings.Join(r.missing, "; "))
 	}

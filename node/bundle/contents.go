@@ -75,7 +75,7 @@ func nodeParts(labels *pseudonyms) []part {
 		}),
 		document("health.json", readiness, allowList{"": {text: "status"}}),
 		document("settings.json", "/v1/settings", allowList{
-			"": {}, "settings": {text: "name", also: settingValue},
+			"": {}, "settings": {text: "name source", also: settingValue},
 		}),
 		document("jobs.json", "/v1/jobs", allowList{"": {}, "jobs": {text: "name state unit last_run last_error_at"}}),
 		document("tables.json", "/v1/node/tables", allowList{
@@ -140,7 +140,7 @@ const plainSettings = `advertise advertise_client advertise_http audit_categorie
 func settingValue(setting object, member, value string) bool {
 	name, _ := setting["name"].(string)
 	key := config.Key{Name: name}
-	return listed("value at_start", member) && (listed(plainSettings, name) ||
+	return listed("value at_start cluster", member) && (listed(plainSettings, name) ||
 		listed("number size duration boolean", key.Type()) || slices.Contains(key.Choices(), value))
 }
 

@@ -41,7 +41,7 @@ func settingVerbs(verb verbMaker) []*cli.Command {
 		verb("gettimeout", "read|range|write", "show a request timeout", ofTimeout(numericSetting.get)),
 		verb("settimeout", "read|range|write "+milliseconds, "change a request timeout", ofTimeout(numericSetting.set)),
 		verb("getlogginglevels", "", "show log_level", getLogLevel),
-		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments, reset it to its value at startup", setLogLevel),
+		verb("setlogginglevel", "[root LEVEL]", "change log_level; without arguments, take that change back", setLogLevel),
 		verb("getguardrailsconfig", "[NAME]", "show guardrails", getGuardrails,
 			valueOption("category c", "only `KIND`: thresholds, flags, values or others"), switchOption("expand", noEffect("names are always whole"))),
 		verb("setguardrailsconfig", "NAME VALUE", "change a guardrail; NAME is the name of its setting", setGuardrail),
@@ -99,7 +99,7 @@ func (k numericSetting) set(c *cli.Context, n remote.Node) error {
 }
 
 func setQuietly(c *cli.Context, n remote.Node, name, value string) error {
-	s, err := setSetting(c, n, name, value)
+	s, err := changeSetting[api.Setting](c, n, nodeSettings, name, &value)
 	if err != nil {
 		return err
 	}
@@ -135,11 +135,11 @@ func setLogLevel(c *cli.Context, n remote.Node) error {
 	case "trace", "all":
 		level = "debug"
 	case "":
-		s, err := getSetting(c, n, "log_level")
+		s, err := changeSetting[api.Setting](c, n, nodeSettings, "log_level", nil)
 		if err != nil {
 			return err
 		}
-		level = s.AtStart
+		return printResult(c, s, func() {})
 	}
 	return setQuietly(c, n, "log_level", level)
 }

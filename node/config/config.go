@@ -38,6 +38,7 @@ type Guardrails = guardrails.Settings
 
 // Config is everything a node can be told. Names and units are Cassandra's where the meaning is the same; a flag is the key with hyphens, a
 // variable is NODEDB_ and the key in capitals. A flag wins over a variable, a variable over the file, the file over the default.
+// Current adds what changes while the node runs.
 //
 // A topic tag applies to its field and to the following ones, up to the next such tag.
 type Config struct {
@@ -70,6 +71,9 @@ type Config struct {
 	// NumTokens is Weight in tokens: UsualTokens are one.
 	NumTokens   int  `key:"num_tokens" default:"0" help:"number of tokens (vnodes), 1 to 1024, where 16 equals a weight of 1; overrides weight unless it is 0"`
 	HoldUpgrade bool `key:"hold_upgrade" default:"false" help:"hold the cluster's upgrade to this release until nodedb upgrade finish, so that nodes can go back"`
+
+	// IgnoreClusterSettings lets a node differ for good, and start although a value of the cluster keeps it from working.
+	IgnoreClusterSettings []string `key:"ignore_cluster_settings" default:"" help:"settings for which this node keeps its own value although the cluster has one, or all"`
 
 	// InternodeCompression: a connection is compressed if the settings of both its nodes include it.
 	InternodeCompression string `key:"internode_compression" default:"dc" one:"none dc all" topic:"Network" help:"which traffic between nodes is compressed: that between datacenters (dc), all, or none"`
@@ -236,6 +240,9 @@ type Config struct {
 	LogFormat string `key:"log_format" default:"text" one:"text json" help:"format of the log, which is written to standard error"`
 
 	Guardrails
+
+	sources map[string]Source // of the settings that Load has found; copies share it
+	reading Source            // what Load is reading; "" afterwards
 }
 
 // Key describes one setting, for flags and documentation.
@@ -251,7 +258,9 @@ func (k Key) Flag() string { return strings.ReplaceAll(k.Name, "_", "-") }
 func (k Key) Variable() string { return "NODEDB_" + strings.ToUpper(k.Name) }
 
 // fields are those of Config that are settings.
-var fields = slices.DeleteFunc(reflect.VisibleFields(reflect.TypeFor[Config]()), func(f reflect.StructField) bool { return f.Anonymous })
+var fields = slices.DeleteFunc(reflect.VisibleFields(reflect.TypeFor[Config]()), func(f reflect.StructField) bool {
+	return f.Anonymous || !f.IsExported()
+})
 
 // Keys lists all settings in the order of Config.
 func Keys() []Key {
@@ -296,6 +305,7 @@ func (c *Config) Set(name, text string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	c.noteSource(name)
 	return nil
 }
 
@@ -448,7 +458,7 @@ func (c *Config) Validate() error {
 	if err := cmp.Or(c.validateAddresses(), c.validateTLS(), c.validateOTLP(), c.validateBackup()); err != nil {
 		return err
 	}
-	return cmp.Or(c.validatePorts(), c.validateOrigins())
+	return cmp.Or(c.validatePorts(), c.validateOrigins(), c.validateIgnored())
 }
 
 func (c *Config) validateTLS() error {

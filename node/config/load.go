@@ -39,7 +39,9 @@ func Load(file string, environ []string, flags map[string]string) (*Config, erro
 	if named.CAKey != "" {
 		c.applySecure()
 	}
-	for _, read := range sources {
+	c.sources = map[string]Source{}
+	for i, read := range sources {
+		c.reading = []Source{FromFile, FromVariable, FromFlag}[i]
 		alone := Default()
 		if err := read(alone); err != nil {
 			return nil, err
@@ -51,6 +53,7 @@ func Load(file string, environ []string, flags map[string]string) (*Config, erro
 			return nil, err
 		}
 	}
+	c.reading = ""
 	return c, c.Validate()
 }
 

@@ -21,6 +21,7 @@ var securitySettings = []string{
 func (c *Config) applySecure() {
 	c.Authenticator, c.Authorizer = "PasswordAuthenticator", "CassandraAuthorizer"
 	c.ClientEncryption, c.InternodeEncryption = "required", "all"
+	c.noteSource("authenticator", "authorizer", "client_encryption", "internode_encryption")
 }
 
 // MakesOwnCertificate reports whether the node is secure without naming a file, and so uses those in DATA/tls.

@@ -54,21 +54,6 @@ type Endpoints struct {
 	Addresses []string `json:"addresses"`
 }
 
-// Settings lists the settings that one node runs with.
-type Settings struct {
-	Settings []Setting `json:"settings"`
-	Data     string    `json:"data" doc:"the absolute path of the data directory"`
-}
-
-// Setting is one setting. Its values are in the syntax of the configuration file.
-type Setting struct {
-	Name    string `json:"name"`
-	Value   string `json:"value"`
-	AtStart string `json:"at_start"`
-	Live    bool   `json:"live" doc:"the setting can be changed without a restart"`
-	Help    string `json:"help"`
-}
-
 // RunningQueries lists the queries that one node is coordinating.
 type RunningQueries struct {
 	Queries []activity.RunningQuery `json:"queries"`

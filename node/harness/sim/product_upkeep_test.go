@@ -114,6 +114,10 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 	case "setting":
 		r.admin(via, "POST /v1/settings/auto_snapshot?value=true")
 		r.admin(via, "GET /v1/settings")
+		r.admin(via, "POST /v1/cluster-settings/auto_snapshot?value=true")
+		r.admin(via, "POST /v1/settings/auto_snapshot/reset")
+		r.admin(via, "GET /v1/cluster-settings")
+		r.admin(via, "POST /v1/cluster-settings/auto_snapshot/reset")
 	case "statistics":
 		r.checkStatistics(via)
 	case "inspect":

@@ -197,11 +197,7 @@ func (d *Diagnosis) vitals(c *Cluster, m *Member) {
 	d.check("schema", v.Schema != c.Self.Schema, Warning, at,
 		"has a different schema version from "+c.Address,
 		"If this lasts more than a few seconds, check that the node can reach the metadata voters.")
-	for _, name := range shared {
-		d.check("settings", v.Shared[name] != c.Self.Shared[name], Warning, at,
-			fmt.Sprintf("has %s set to %s, but %s has %s", name, v.Shared[name], c.Address, c.Self.Shared[name]),
-			"Use the same value on all nodes.")
-	}
+	d.settings(c, m)
 	d.check("clock-refused", v.ClockRefused, Fault, at,
 		"refuses writes: its clock differs too much from the other nodes' clocks",
 		"Synchronize its clock with NTP; writes then resume automatically.")

@@ -53,6 +53,8 @@ type Vitals struct {
 	Ends                []pressure.Hot // ordered tables that were written lately (pressure.Ends)
 	Tablespaces         []storeapi.TablespaceUsage
 	Tables              []TableVitals // only the notable ones
+
+	Settings map[string]config.Value // all but the node's own
 }
 
 // shared are settings by which a cluster misbehaves if its nodes differ.

@@ -170,7 +170,7 @@ func TestMixedLoad(t *testing.T) {
 	underMixedLoad(t, nodes, func() {
 		e2e.Exec(t, e2e.Dial(t, first), "ALTER TABLE mix.plain ADD w int", "CREATE INDEX ON mix.near (e) USING 'sai'")
 		e2e.Operate(t, 0, "", "nodetool", e2e.HostFlag(first), "flush")
-		e2e.Operate(t, 0, "", "settings", e2e.HostFlag(first), "hinted_handoff_throttle=2MiB")
+		e2e.Operate(t, 0, "", "settings", "--local", e2e.HostFlag(first), "hinted_handoff_throttle=2MiB")
 	})
 	underMixedLoad(t, nodes, func() {
 		if err := nodes[2].Drain(); err != nil {

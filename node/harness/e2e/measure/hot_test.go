@@ -34,7 +34,7 @@ func BenchmarkReliefCost(b *testing.B) {
 		args := []string{"bench", "--only", workload, "--keys", "uniform", "--rows", "50000", "--reuse-data=" + strconv.FormatBool(reuse),
 			"--seconds", "1.5", "--warmup", "0.2", "--json", "--quiet"}
 		for _, n := range c.Nodes {
-			succeed("settings", setting, n.Address)
+			succeed("settings", "--local", setting, n.Address)
 			args = append(args, "--pid", strconv.Itoa(n.Pid()))
 		}
 		for _, n := range c.Nodes {

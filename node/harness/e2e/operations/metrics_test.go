@@ -76,7 +76,7 @@ func TestMonitoring(t *testing.T) {
 		for i := range 30 {
 			soon = append(soon, time.Now().Add(time.Duration(i)*2*time.Second).UTC().Format(time.TimeOnly))
 		}
-		e2e.Operate(t, 0, "", "settings", "backup_at="+strings.Join(soon, ","), e2e.HostFlag(n))
+		e2e.Operate(t, 0, "", "settings", "--local", "backup_at="+strings.Join(soon, ","), e2e.HostFlag(n))
 		e2e.Eventually(t, func() string {
 			return e2e.Not(strings.Contains(e2e.ReadLog(t, n), "scheduled backup completed"), "a backup")
 		})

@@ -32,11 +32,11 @@ func TestScheduledBackupRestoredAsFiles(t *testing.T) {
 	for i := range 30 {
 		soon = append(soon, time.Now().Add(time.Duration(i)*2*time.Second).UTC().Format(time.TimeOnly))
 	}
-	e2e.Operate(t, 0, "", "settings", "backup_at="+strings.Join(soon, ","), e2e.HostFlag(a))
+	e2e.Operate(t, 0, "", "settings", "--local", "backup_at="+strings.Join(soon, ","), e2e.HostFlag(a))
 	e2e.Eventually(t, func() string {
 		return e2e.Not(strings.Contains(e2e.ReadLog(t, a), "scheduled backup completed"), "a backup")
 	})
-	e2e.Operate(t, 0, "", "settings", "backup_at="+soon[0], e2e.HostFlag(a))
+	e2e.Operate(t, 0, "", "settings", "--local", "backup_at="+soon[0], e2e.HostFlag(a))
 
 	e2e.Exec(t, e2e.Dial(t, b), "CREATE KEYSPACE k"+strings.Replace(e2e.SimpleRF3, "3", "2", 1))
 	e2e.Operate(t, 0, "Restored", "restore", place, e2e.HostFlag(b))

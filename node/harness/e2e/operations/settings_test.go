@@ -16,7 +16,7 @@ import (
 func setLive(t *testing.T, n *localcluster.Node, settings ...string) {
 	t.Helper()
 	for _, s := range settings {
-		e2e.Operate(t, 0, "until the node restarts", "settings", s, e2e.HTTPHost(n))
+		e2e.Operate(t, 0, "until the node restarts", "settings", "--local", s, e2e.HTTPHost(n))
 	}
 }
 
@@ -45,13 +45,19 @@ func TestSettingsAreSpelled(t *testing.T) {
 		{"nodetool setbatchlogreplaythrottle 0", 0, "^$"},
 		{"nodetool setstreamthroughput 200", 0, "^$"},
 		{"nodetool getstreamthroughput", 0, ": 200 Mb/s"},
-		{"settings", 0, `(?s)7.5s +live; started with 5s.*window +1m0s.*throttle +2MiB.*outbound +25000000.*throttle +1024GiB`},
+		{"settings", 0, `(?s)7.5s +this node +live; started with 5s.*window +1m0s.*throttle +2MiB.*outbound +25000000.*throttle +1024GiB`},
 		{"nodetool setlogginglevel ROOT TRACE", 0, "^$"},
 		{"nodetool getlogginglevels", 0, "ROOT +DEBUG"},
 		{"nodetool setlogginglevel", 0, "^$"},
 		{"nodetool getlogginglevels", 0, "ROOT +INFO"},
 		{"nodetool setguardrailsconfig tombstone_warn_threshold -1", 0, "^$"},
 		{"nodetool getguardrailsconfig tombstone_warn_threshold", 0, `^\w+ +-1\n$`},
+		{"settings listen=::1", 1, "each node's own"},
+		{"settings --reset backup_keep=1", 64, "without a value"},
+		{"settings backup_keep=30", 0, "^backup_keep is 30 for the cluster.\n$"},
+		{"settings max_hint_window=5h", 0, "has 1m0s, and does not use the cluster's value"},
+		{"settings --local --reset max_hint_window", 0, `is 5h0m0s on .* \(cluster\)`},
+		{"settings --reset max_hint_window", 0, `is 3h0m0s on .* \(default\)`},
 	} {
 		e2e.Operate(t, v.status, v.says, append(strings.Fields(v.line), e2e.HostFlag(n))...)
 	}
@@ -60,6 +66,7 @@ func TestSettingsAreSpelled(t *testing.T) {
 	e2e.Kill(t, n)
 	e2e.Start(t, c, n)
 	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, shown), []string{"5s"})
+	e2e.Operate(t, 0, `backup_keep +30 +cluster`, "settings", e2e.HostFlag(n))
 }
 
 func TestSettingsTakeEffect(t *testing.T) {
