@@ -59,7 +59,8 @@ func (s liveSettings) follow(st *metalog.State) {
 func (s liveSettings) tuneRequests(core *coordinator.Coordinator, store *hints.Store) {
 	s.Watch(func(c *config.Config) {
 		core.SetTimeouts(coordinator.Timeouts{
-			Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout), Range: time.Duration(c.RangeRequestTimeout),
+			Write: time.Duration(c.WriteRequestTimeout), Read: time.Duration(c.ReadRequestTimeout),
+			Range: time.Duration(c.RangeRequestTimeout),
 		})
 		core.SetHotThreshold(c.HotPartitionThreshold)
 		store.SetLimits(hints.Limits{MaxBytes: c.MaxHintsSizePerHost, MaxAge: time.Duration(c.MaxHintWindow)})

@@ -92,7 +92,9 @@ func TestABadSettingIsTakenBack(t *testing.T) {
 	const name, route = "read_consistency_levels_disallowed", "/v1/cluster-settings/"
 	const read = "SELECT * FROM system.local"
 	m := newMachine(t, 105).start()
-	bad := []string{name + "?value=ONE", "read_request_timeout?value=1ns", "range_request_timeout?value=1ns", "write_request_timeout?value=1ns"}
+	bad := []string{
+		name + "?value=ONE", "read_request_timeout?value=1ns", "range_request_timeout?value=1ns", "write_request_timeout?value=1ns",
+	}
 	for _, setting := range bad {
 		m.change("POST " + route + setting)
 	}

@@ -178,8 +178,9 @@ func (n *instance) openCluster() (err error) {
 		Book: c.book, Seeds: n.seeds, Invitations: n.splits.invitations, OnAddress: n.readdressed,
 		Damage:  func(maxAge time.Duration) string { return n.healer.Damage(maxAge) },
 		Node:    vnodes.Node{ID: c.self, Address: n.network.Peer.String(), DC: n.Config.Datacenter, Rack: n.Config.Rack, Weight: n.Config.FirstTokens()},
-		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline, BeforeApply: beforeApply(n.settings, n.snapshots, n.topology),
-		Now: n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
+		Replace: n.Config.Replace, Replaces: n.topology.SetReplaces, Offline: n.offline,
+		BeforeApply: beforeApply(n.settings, n.snapshots, n.topology),
+		Now:         n.Host.Wall, NewID: n.Host.NewID, OnApply: n.applied, Fatal: n.fatal, HoldUpgrade: n.Config.HoldUpgrade,
 	})
 	if err != nil {
 		return err

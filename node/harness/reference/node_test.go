@@ -151,7 +151,8 @@ var routeTopics = []topic{
 	{"Prometheus and InfluxDB", "/api/ /write /query /ping /health"},
 	{"Ring and membership", "/v1/ring /v1/recovery /v1/failover /v1/failback /v1/endpoints"},
 	{"Snapshots and restore", "/v1/snapshots /v1/restore"},
-	{"Maintenance", "/v1/repair /v1/replica /v1/scrub /v1/check-bucket /v1/flush /v1/compact /v1/drain /v1/settings /v1/cluster-settings /v1/upgrade"},
+	{"Maintenance", "/v1/repair /v1/replica /v1/scrub /v1/check-bucket /v1/flush /v1/compact /v1/drain " +
+		"/v1/settings /v1/cluster-settings /v1/upgrade"},
 	{"Monitoring", ""},
 }
 

@@ -127,7 +127,8 @@ and ´KB´, ´MB´, ´GB´ and ´TB´ are powers of 1,000. Flags read sizes in t
 A list is separated by commas, or is a YAML list. A boolean is ´true´ or ´false´.
 Defaults that depend on "memory" use the limit of the machine, the container or ´GOMEMLIMIT´.
 
-´nodedb settings NAME=VALUE´ changes a **live** setting [for the cluster](../operating/configuration.md), without a restart. Other settings need one.
+´nodedb settings NAME=VALUE´ changes a **live** setting [for the cluster](../operating/configuration.md), without a restart.
+Other settings need one.
 An unknown key or flag is an error. An unknown variable gets a warning, but is an error if it resembles a security setting, or begins
 with ´NODEDB_HTTP_´ or ´NODEDB_BACKUP_´.
 `)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/eval"
@@ -66,14 +67,14 @@ func (q *query) KeysOf(x *eval.Run, s *sql.Scan) *sql.Keys {
 }
 
 // mayScan reports whether ringScan.report lets the query go on. If not, an index is used however many rows it finds.
-func (q *query) mayScan() bool {
-	return q.exec.Guardrails().AllowFiltering && q.terms.ScansForbiddenBy == ""
+func (t *terms) mayScan(x *exec.Executor) bool {
+	return x.Guardrails().AllowFiltering && t.ScansForbiddenBy == ""
 }
 
 // ScanCost implements sql.Cluster.
 func (q *query) ScanCost(t *schema.Table) float64 {
 	node, ok := q.Runner.exec.Cluster().(indexed)
-	if !ok || !q.mayScan() {
+	if !ok || !q.terms.mayScan(q.exec) {
 		return math.Inf(1)
 	}
 	return remember(q, &q.shared.sizes, t, func() float64 { return rowsOf(node, t) }) / rowsPerEntry
@@ -127,13 +128,13 @@ func (q *query) probe(t *schema.Table, sample []storeapi.Lead, all int) float64 
 	}
 	few := float64(fewEntries)
 	entries := count(few)
-	if all > fewWalks && q.mayScan() && !isSorted(t, sample[0]) {
+	if all > fewWalks && q.terms.mayScan(q.exec) && !isSorted(t, sample[0]) {
 		// Each value is looked for in each range of the ring that has other owners, which a scan reads once.
 		if ranges := q.rangesOf(t); ranges > 1 && float64((all-fewWalks)*ranges*entriesPerRange) > q.ScanCost(t) {
 			return math.Inf(1)
 		}
 	}
-	if entries <= few || !q.mayScan() {
+	if entries <= few || !q.terms.mayScan(q.exec) {
 		return entries
 	}
 	most := q.ScanCost(t)
