@@ -57,8 +57,6 @@ type WriteRequest struct {
 	Writes []Write
 	Points []Points // instead of Writes, with Kind WriteUnloggedBatch; limits.Message bounds them together
 	Trace  [16]byte
-	// Statement is what Options.Took is told; "": nothing.
-	Statement string
 	// Extra is added to the timeout, for the transfer of large mutations that no client waits for.
 	Extra time.Duration
 	// Spent, where it is set, is called once nothing uses the request and its mutations any more: after done, from any goroutine, and maybe never.
@@ -79,8 +77,6 @@ type ReadRequest struct {
 	Table *schema.Table
 	Spec  storeapi.ReadSpec // Count is heeded where one answer is enough for the level; else the page has rows
 	Trace [16]byte
-	// Statement is what Options.Took is told; "": nothing.
-	Statement string
 	// Room, where it is not nil, is memory for the page. It is the caller's again if the page begins where Room does; else somebody may still write
 	// into it.
 	Room []byte
@@ -161,8 +157,6 @@ type Options struct {
 	WriteTimeout time.Duration   // write_request_timeout, 2 s
 	ReadTimeout  time.Duration   // read_request_timeout, 5 s
 	RangeTimeout time.Duration   // range_request_timeout, 10 s
-	// Took hears how long a write, or a read of one partition, took that names its statement. It must not block; nil: nobody hears.
-	Took func(keyspace, statement string, took time.Duration)
 	// SpeculateAfter is how long a read waits before it asks one more replica; 0: twice the slowest chosen replica's
 	// usual latency, at least 10 ms.
 	SpeculateAfter time.Duration
@@ -296,14 +290,11 @@ func (c *Coordinator) Release(place *pressure.Place) {
 func (c *Coordinator) release() { c.gate.Leave() }
 
 // answered measures a request that ended. It is what background work goes by: how long a scan takes says nothing of the others.
-func (c *Coordinator) answered(h *metrics.Latency, t *schema.Table, statement string, begun time.Time) {
+func (c *Coordinator) answered(h *metrics.Latency, begun time.Time) {
 	took := time.Since(begun)
 	h.Observe(took)
 	c.stats.Answered.Add(1)
 	c.stats.AnsweredUs.Add(took.Microseconds())
-	if statement != "" && c.Took != nil {
-		c.Took(t.Keyspace, statement, took)
-	}
 }
 
 // EndOf is ctx's deadline, or begun + timeout if that is sooner.

@@ -166,7 +166,7 @@ func (c *Coordinator) Read(ctx context.Context, r *ReadRequest, done func(page [
 func (c *Coordinator) endRead(r *ReadRequest, place *pressure.Place, begun time.Time) {
 	c.Release(place)
 	if r.Spec.Key != nil {
-		c.answered(&c.TimesOf(r.Table.Storage).Reads, r.Table, r.Statement, begun)
+		c.answered(&c.TimesOf(r.Table.Storage).Reads, begun)
 	}
 }
 

@@ -177,7 +177,7 @@ func (c *Coordinator) answer(r *WriteRequest, begun time.Time, done func(error),
 		c.TimesOf(r.Writes[i].Table.Storage).MoreWrites.Add(1)
 	}
 	t := r.Writes[0].Table
-	c.answered(&c.TimesOf(t.Storage).Writes, t, r.Statement, begun)
+	c.answered(&c.TimesOf(t.Storage).Writes, begun)
 	done(err)
 }
 

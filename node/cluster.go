@@ -28,6 +28,7 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/transactional"
 	"github.com/nodedb/nodedb/node/monitor/peers"
 	"github.com/nodedb/nodedb/query"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/systables"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -67,7 +68,8 @@ type cluster struct {
 	admission     view.Admission
 	traces        *trace.Recorder
 	settings      atomic.Pointer[config.Config]
-	fits          func(*schema.Change) error           // a keyspace's new replication, on the disks
+	fits          func(*schema.Change) error // a keyspace's new replication, on the disks
+	statements    func(role string) ([]activity.Statement, []string)
 	door          atomic.Pointer[native.Server]        // nil until it is open
 	sql           atomic.Pointer[distributed.Runner]   // nil until then, and without SQL
 	transactional atomic.Pointer[transactional.Keeper] // nil until it is wired

@@ -46,6 +46,7 @@ func (n *instance) measure() {
 	}
 	measureTransactions(n.metrics, rounds, n.replica.Acceptor)
 	measureLocks(n.metrics, n.cluster.locks)
+	measureStatements(n.metrics, &n.activity)
 	measureSQLShare(n.metrics, n.cluster)
 	n.measureHealth()
 	n.peers.MeasureLinks(n.metrics)

@@ -65,6 +65,7 @@ func secured(t *testing.T, address string, settings ...string) (password string)
 var who = map[string]string{
 	"influx-ping": "everybody", "influx-health": "everybody", "influx-write": "grants", "influx-write-v2": "grants", "influx-query": "grants",
 	"livez": "everybody", "readyz": "everybody", "accessKey": "logins", "accessKeys": "logins", "revokeAccessKey": "logins",
+	"statements": "logins", "resetStatements": "superusers",
 	"queries": "superusers", "cancelQuery": "superusers", "slow": "superusers", "histograms": "superusers", "settings": "superusers", "changeSetting": "superusers",
 	"jobs": "superusers", "profile": "superusers", "usage": "superusers", "moveSpan": "superusers", "splitSpans": "superusers",
 	"node": "logins", "nodeTables": "logins", "endpoints": "logins", "doctor": "superusers", "flush": "superusers", "compact": "superusers", "drain": "superusers",

@@ -226,7 +226,6 @@ func (n *instance) openCluster() (err error) {
 		Admission:    &c.admission,
 		Memory:       n.memory,
 		Traces:       c.traces,
-		Took:         n.activity.Took,
 		Random:       n.Host.Random,
 		NewID:        n.Host.NewID,
 		Incarnation:  incarnation,
@@ -296,6 +295,7 @@ func (n *instance) serveTransport() error {
 	}
 	n.transport.Handle(rpc.VerbLayerFiles, n.layerFiles.Handle)
 	n.admin.Register()
+	c.statements = n.admin.Statements
 	n.replica.Register(n.forwarder)
 	n.batches.Register(n.transport)
 	n.txn.Register(n.transport)

@@ -12,7 +12,7 @@ import (
 )
 
 // RunBuilt is Query for a statement that the node has built (package build). It has CQL's meaning in every keyspace
-// and language. Permissions, guardrails, the audit log and the list of slow statements apply.
+// and language. Permissions, guardrails, the audit log and the statistics apply.
 func (e *Engine) RunBuilt(ctx context.Context, s *Session, st cql.Statement, p *Params) (*Result, error) {
 	m := e.meter(ctx)
 	defer m.Reset()

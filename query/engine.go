@@ -225,7 +225,10 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 	if e.draw(s, p) {
 		return e.sample(s, planned.Text, p, func() (*Result, error) { return e.run(ctx, s, planned, p) })
 	}
+	tally, laterPage, begun := e.tallyOf(s, planned, false), len(p.PageState) > 0, metrics.Now()
+	p.Tally = tally
 	res, err := e.runTimed(ctx, s, planned, p)
+	tally.Record(outcomeOf(begun, laterPage, res, err))
 	if err != nil && !sqlsession.IsDefinition(planned) {
 		e.ConstraintCounts().Count(err)
 	}
@@ -306,7 +309,7 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 	defer m.Reset()
 	keyspace = keyspaceOf(s, keyspace)
 	given := e.statement(m, s.Settings, clientOf(s), cql, keyspace)
-	planned, err := planIfLoggedIn(s, &given)
+	planned, err := withFingerprint(planIfLoggedIn(s, &given))
 	if err != nil {
 		return nil, err
 	}
@@ -343,6 +346,7 @@ func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, 
 		return false
 	}
 	p.Identity, p.Operation, p.FixedColumns = s.Identity, operationOf(planned), s.FixedColumns
+	p.Tally = e.tallyOf(s, planned, false)
 	if answer := done; len(planned.Warnings) > 0 {
 		done = func(res *Result, err error) {
 			dropRepeatedWarnings(res, p, planned)
@@ -437,7 +441,7 @@ func (e *Engine) currentPlan(st *statement) (*signedPlan, error) {
 		st.plan.Store(planned)
 		return planned, nil
 	}
-	fresh, err := e.planAlone(context.Background(), nil, st.language, st.text, st.keyspace) // for all its clients
+	fresh, err := withFingerprint(e.planAlone(context.Background(), nil, st.language, st.text, st.keyspace)) // for all its clients
 	if err != nil {
 		return nil, err
 	}
@@ -479,8 +483,13 @@ func (e *Engine) Batch(ctx context.Context, s *Session, kind BatchKind, sts []Ba
 	ctx = m.Share(ctx)
 	var res *Result
 	if err == nil {
-		p.Identity = s.Identity
+		p.Identity, p.Tally = s.Identity, nil
+		if len(items) > 0 {
+			p.Tally = e.tallyOf(s, items[0].Plan, true)
+		}
+		begun := metrics.Now()
 		res, err = e.batchTimed(ctx, s, k, items, p)
+		p.Tally.Record(outcomeOf(begun, false, res, err))
 		e.ConstraintCounts().Count(err)
 	}
 	if e.audited(s) || res != nil && len(res.Warnings) > 0 {

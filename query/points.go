@@ -75,8 +75,18 @@ func (e *Engine) WritePoints(ctx context.Context, s *Session, level consistency.
 	p := pointsPlan(tables...)
 	err := e.allow(s, p)
 	if err == nil {
-		err = e.exec.WritePoints(e.WithLevelTimeout(ctx, s), level, points)
+		err = e.writePoints(ctx, s, level, points)
 	}
 	e.AuditPlan(s, p, err)
 	return err
+}
+
+// writePoints counts a message of points under its first table.
+func (e *Engine) writePoints(ctx context.Context, s *Session, level consistency.Level, points []coordinator.Points) (err error) {
+	if len(points) > 0 {
+		var w Watched
+		ctx, w = e.Watch(ctx, s, "WRITE POINTS", points[0].Table)
+		defer func() { err = w.End(err) }()
+	}
+	return e.exec.WritePoints(e.WithLevelTimeout(ctx, s), level, points)
 }

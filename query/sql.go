@@ -53,7 +53,7 @@ func (e *Engine) planSQL(
 	st.Hints = hints
 	task := planningTask(ctx, len(text) >= longText)
 	defer task.End()
-	return st.Plan()
+	return withFingerprint(st.Plan())
 }
 
 // Renew gives a plan of PlanSQL as it is under the newest schema.
@@ -63,7 +63,7 @@ func (e *Engine) Renew(ctx context.Context, p *plan.Plan) (*plan.Plan, error) {
 	}
 	body, ok := p.Body.(*sql.Statement)
 	if !ok {
-		renewed, err := e.planAlone(ctx, p.Settings, LanguageAuto, p.Text, p.Session)
+		renewed, err := withFingerprint(e.planAlone(ctx, p.Settings, LanguageAuto, p.Text, p.Session))
 		if err == nil {
 			renewed.Rules = p.Rules
 		}
@@ -84,7 +84,7 @@ func (e *Engine) PlanOnlySQL(
 	st := e.statement(e.meter(ctx), in, dialect.Client{}, text, keyspace)
 	defer st.Memory.Reset()
 	st.Hints = hints
-	return st.PlanAsSQL()
+	return withFingerprint(st.PlanAsSQL())
 }
 
 // personalize plans a statement again for its user if it asks who that is. Outside the PostgreSQL port, statements are

@@ -2,13 +2,9 @@ package query
 
 import (
 	"context"
-	"errors"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
-	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -52,24 +48,12 @@ func (e *Engine) ReadTable(s *Session, q TableQuery, run func(*TableReader) erro
 	return err
 }
 
-// Watch lists the query under a text while run runs, so that operators can cancel it, and keeps it if it was slow.
-func (r *TableReader) Watch(ctx context.Context, text string, run func(context.Context) error) error {
+// Watch lists the query under a text while run runs, so that operators can cancel it, and counts it.
+func (r *TableReader) Watch(ctx context.Context, text string, run func(context.Context) error) (err error) {
 	limit := timeLimit{ofLevel: r.engine.levelTimeout(r.session), level: r.query.Level}
-	board := r.engine.activity
-	if board == nil {
-		return limit.run(ctx, run)
-	}
-	ctx, end := board.Begin(ctx, activity.RunningQuery{
-		Statement: text, Keyspace: r.query.Keyspace, Role: r.session.Identity, Client: r.session.Client,
-	})
-	defer end()
-	begun := time.Now()
-	err := limit.run(ctx, run)
-	board.Took(r.query.Keyspace, text, time.Since(begun))
-	if errors.Is(context.Cause(ctx), activity.ErrCancelled) {
-		return wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled)
-	}
-	return err
+	ctx, w := r.engine.watchText(ctx, r.session, r.query.Keyspace, text)
+	defer func() { err = w.End(err) }()
+	return limit.run(ctx, run)
 }
 
 // Pages reads what spec asks for in the whole table: see exec.Executor.ReadPages.

@@ -3,7 +3,6 @@ package query
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
@@ -12,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/ddl"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/dberr"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -28,7 +28,52 @@ func mayTakeLong(p *plan.Plan) bool {
 	return false
 }
 
-// runWatched times a statement that isn't brief, and lists it meanwhile if it is a query or may take long.
+// endsSoon reports whether a statement waits for no lock, and ends within the node's timeouts of a few requests. Such a
+// statement is not listed, because that takes a lock and allocates.
+func endsSoon(s *Session, p *plan.Plan) bool {
+	if len(p.Timeouts) > 0 || s.Transaction != nil && !exec.Brief(p) {
+		return false
+	}
+	switch p.Body.(type) {
+	case *plan.Write, *plan.Batch, *plan.Transaction, *plan.Use:
+		return true
+	}
+	return exec.Brief(p)
+}
+
+// withFingerprint computes the fingerprint of a new plan that may be run many times.
+func withFingerprint(p *plan.Plan, err error) (*plan.Plan, error) {
+	if err == nil && p.Fingerprint == 0 {
+		p.Fingerprint = activity.Fingerprint(p.Text)
+	}
+	return p, err
+}
+
+// tallyOf returns where a session's runs of a plan are counted, or of a batch that begins with it. It may return nil.
+func (e *Engine) tallyOf(s *Session, p *plan.Plan, batch bool) *activity.Tally {
+	if e.activity == nil || s.Internal {
+		return nil
+	}
+	source := activity.Source{Fingerprint: p.Fingerprint, Text: p.Text, Keyspace: keyspaceIn(p), Role: s.Identity, Batch: batch}
+	if source.Fingerprint == 0 {
+		source.Fingerprint = activity.Fingerprint(p.Text)
+	}
+	return e.activity.Tally(&source)
+}
+
+// outcomeOf describes a request that has ended.
+func outcomeOf(begun metrics.Instant, laterPage bool, res *Result, err error) activity.Outcome {
+	o := activity.Outcome{Took: begun.Elapsed(), LaterPage: laterPage, Failed: err != nil}
+	if err == nil && res != nil {
+		o.Rows = res.RowCount
+	}
+	return o
+}
+
+// errCancelled has a code that no driver retries.
+func errCancelled() error { return wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) }
+
+// runWatched lists a statement while it runs, unless it ends soon.
 func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (res *Result, err error) {
 	if body, isSQL := planned.Body.(*sql.Statement); isSQL && body.AllWrites != nil {
 		defer func() {
@@ -37,23 +82,16 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 			}
 		}()
 	}
-	if e.activity == nil || exec.Brief(planned) {
+	if e.activity == nil || endsSoon(s, planned) {
 		return e.runAllowed(ctx, s, planned, p)
 	}
-	_, isSelect := planned.Body.(*plan.Select)
-	_, isSQL := planned.Body.(*sql.Statement)
-	if long := mayTakeLong(planned); isSelect || isSQL || long {
-		listed := activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client}
-		if long {
-			ctx, listed.Plan = activity.WithProgress(ctx, new(activity.Progress)), planned
-		}
-		var end func()
-		ctx, end = e.activity.Begin(ctx, listed)
-		defer end()
+	listed := activity.RunningQuery{Statement: planned.Text, Keyspace: keyspaceIn(planned), Role: s.Identity, Client: s.Client}
+	if mayTakeLong(planned) {
+		ctx, listed.Plan = activity.WithProgress(ctx, new(activity.Progress)), planned
 	}
-	begun := time.Now()
+	ctx, end := e.activity.Begin(ctx, listed, p.Tally)
+	defer end()
 	res, err = e.runAllowed(ctx, s, planned, p)
-	e.activity.Took(keyspaceIn(planned), planned.Text, time.Since(begun))
 	if ctx.Err() == nil {
 		return res, err
 	}
@@ -61,7 +99,7 @@ func (e *Engine) runWatched(ctx context.Context, s *Session, planned *plan.Plan,
 		return res, err // the client has to know what was written
 	}
 	if errors.Is(context.Cause(ctx), activity.ErrCancelled) { // also with a page in hand, or the client would ask for the next
-		return nil, wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) // a code that no driver tries again
+		return nil, errCancelled()
 	}
 	return res, err
 }

@@ -61,7 +61,7 @@ func (s *Service) ReadAsOf(ctx context.Context, r *coordinator.ReadRequest, done
 	if then := now.At(r.Table.AsOf); len(then.Columns) > len(now.Columns) && r.Table.VersionsFrom == 0 {
 		done = filling(then, done)
 	}
-	read := &startedRead{pastRead: pastRead{s: s}, ctx: ctx, request: *r, begun: time.Now(), done: done}
+	read := &startedRead{pastRead: pastRead{s: s}, ctx: ctx, request: *r, done: done}
 	if !read.start() {
 		read.handOver()
 	}

@@ -2,7 +2,6 @@ package changes
 
 import (
 	"context"
-	"time"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/outbox"
@@ -21,7 +20,6 @@ type startedRead struct {
 	pastRead
 	ctx     context.Context
 	request coordinator.ReadRequest
-	begun   time.Time
 	done    func(page []byte, err error)
 
 	recent []byte // what the versions come to
@@ -51,16 +49,9 @@ func (r *startedRead) handOver() {
 
 // run answers from a goroutine.
 func (r *startedRead) run(answer func() ([]byte, error)) {
-	if !r.s.start(func(context.Context) { r.end(answer()) }) {
-		r.end(nil, &coordinator.Overloaded{What: "the node is starting or stopping"})
+	if !r.s.start(func(context.Context) { r.done(answer()) }) {
+		r.done(nil, &coordinator.Overloaded{What: "the node is starting or stopping"})
 	}
-}
-
-func (r *startedRead) end(page []byte, err error) {
-	if r.request.Statement != "" && r.s.Took != nil {
-		r.s.Took(r.request.Table.Keyspace, r.request.Statement, time.Since(r.begun))
-	}
-	r.done(page, err)
 }
 
 func (r *startedRead) takeVersions(page []byte, err error) {
@@ -69,7 +60,7 @@ func (r *startedRead) takeVersions(page []byte, err error) {
 	}
 	switch {
 	case err != nil:
-		r.end(nil, err)
+		r.done(nil, err)
 	case r.recent == nil:
 		r.handOver()
 	default:
@@ -126,10 +117,10 @@ func (r *startedRead) fold(page []byte) (_ []byte, err error) {
 func (r *startedRead) takeCopy(old []byte, err error) {
 	switch {
 	case err != nil:
-		r.end(nil, err)
+		r.done(nil, err)
 	case len(old) > maxStartedPage:
 		r.run(func() ([]byte, error) { return r.merge(r.recent, old) })
 	default:
-		r.end(r.merge(r.recent, old))
+		r.done(r.merge(r.recent, old))
 	}
 }

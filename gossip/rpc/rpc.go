@@ -113,6 +113,8 @@ const (
 	VerbPrepared
 	// VerbLayerFiles has a replica turn the layers of a large transaction into SSTables, and ingest them.
 	VerbLayerFiles
+	// VerbActivity asks a node for its running queries and statement statistics, cancels a query, or resets the statistics.
+	VerbActivity
 )
 
 // Errors of a call. Remote failures come back as *RemoteError.

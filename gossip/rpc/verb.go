@@ -17,6 +17,7 @@ var verbNames = [...]string{
 	VerbForward: "forward", VerbPayload: "payload", VerbLocks: "locks", VerbSnapshot: "snapshot",
 	VerbReadRemains: "read-remains", VerbAnnounce: "announce", VerbDoubts: "doubts", VerbPrepared: "prepared",
 	VerbLayerFiles: "layer-files",
+	VerbActivity:   "activity",
 }
 
 // String is the verb's name in logs and errors.

@@ -126,6 +126,7 @@ type API struct {
 // Register adds the handlers by which the routes of other nodes reach this node.
 func (a *API) Register() {
 	a.Transport.Handle(rpc.VerbHot, a.handleHot)
+	a.Transport.Handle(rpc.VerbActivity, a.handleActivity)
 	a.Transport.Handle(rpc.VerbIngest, a.handleIngest)
 }
 

@@ -17,6 +17,7 @@ func Commands(flights fs.FS) []*cli.Command {
 			login(BackupCommand(p)), login(RestoreCommand(p)), login(UndropCommand(p)), login(ChangesCommand(p)),
 			login(UndoCommand())),
 		group("Inspect a cluster", login(StatusCommand()), login(DoctorCommand(p)), HealthCommand(),
+			login(StatementsCommand()),
 			login(HotCommand()), login(JobsCommand()), login(TablespacesCommand()), login(TombstonesCommand()),
 			login(ProfileCommand())),
 		group("Add and remove nodes", login(RingCommand()), login(DecommissionCommand()), login(RemoveCommand()),

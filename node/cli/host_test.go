@@ -70,6 +70,7 @@ func TestHostIsWhereCommandsConnect(t *testing.T) {
 	t.Setenv("NODEDB_HTTP_PORT", local)
 	t.Setenv("NODEDB_NATIVE_TRANSPORT_PORT", local)
 	for _, line := range []string{
+		"statements", "statements --running",
 		"shell -e x", "status", "status k.t", "health", "hot", "jobs", "tablespaces", "tombstones", "ring show", "ring plan",
 		"decommission", "remove n", "recover", "repair status", "scrub", "check-bucket --bucket photos", "access-key", "doctor", "bench",
 		"load host_test.go --table k.t", "unload --table k.t " + filepath.Join(t.TempDir(), "t.csv"),

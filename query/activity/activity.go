@@ -1,20 +1,20 @@
-// Package activity keeps, for operators, the queries that run on a node and the statements that were slow. It shows no values. It imports nothing of nodedb.
-// Start reading at Board.
+// Package activity keeps, for operators, the queries that run on a node and the statistics of its statements. It shows no
+// values. Of nodedb, it may import only vnodes/base. Start reading at Board.
 package activity
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// MaxSlow is how many slow runs are kept; the oldest go first.
-const MaxSlow = 1000
+// A node numbers its queries from a random start below maxFirstID, so that an ID names one query in the whole cluster.
+const maxFirstID = 1e12
 
 // ErrCancelled is the cause of a context that Cancel ended.
 var ErrCancelled = errors.New("the query was cancelled by an operator")
@@ -22,6 +22,7 @@ var ErrCancelled = errors.New("the query was cancelled by an operator")
 // RunningQuery is one that works on a page of its result.
 type RunningQuery struct {
 	ID        uint64  `json:"id"`
+	Node      string  `json:"node" doc:"the address of the node that coordinates it"`
 	Statement string  `json:"statement" doc:"with ? for each value"`
 	Keyspace  string  `json:"keyspace"`
 	Role      string  `json:"role"`
@@ -30,28 +31,23 @@ type RunningQuery struct {
 	Progress  *Step   `json:"progress,omitempty" doc:"of a build, validation, rewrite or load"`
 
 	// Plan is the statement's plan, for the views of pg_catalog. It may be nil.
-	Plan any `json:"-"`
+	Plan any `json:"-" msgpack:"-"`
 }
 
-// SlowStatement sums up slow runs that differ in their values alone.
-type SlowStatement struct {
-	Statement   string    `json:"statement" doc:"with ? for each value"`
-	Keyspace    string    `json:"keyspace"`
-	Times       int       `json:"times"`
-	Seconds     float64   `json:"seconds" doc:"total time of all runs"`
-	MostSeconds float64   `json:"most_seconds"`
-	Last        time.Time `json:"last"`
-}
-
-// Board is safe for concurrent use, and ready as it is. Values are taken out of texts when somebody looks: an overloaded node, where all is slow, has no time for that.
+// Board is safe for concurrent use, and ready as it is.
 type Board struct {
+	// SlowRuns counts the slow requests, and Evicted the tallies that have made room for others.
+	SlowRuns, Evicted atomic.Int64
+
 	slowAfter atomic.Int64 // ns; 0: nothing is slow
+
+	tallies [tallySets]tallySet
+	adding  sync.Mutex // is held to change tallies
 
 	mu struct {
 		sync.Mutex
 		lastID  uint64
 		running map[uint64]query // bounded by the listeners' workers
-		slow    []slowRun
 	}
 }
 
@@ -60,62 +56,27 @@ type query struct {
 	begun    time.Time
 	cancel   context.CancelCauseFunc
 	progress *Progress
-}
-
-type slowRun struct {
-	keyspace, text string
-	took           time.Duration
-	ended          time.Time
+	tally    *Tally
 }
 
 // SetSlow says from how long on a run is slow.
 func (b *Board) SetSlow(after time.Duration) { b.slowAfter.Store(int64(after)) }
 
-// Took is told of a run that has ended. One that wasn't slow costs a comparison.
-func (b *Board) Took(keyspace, text string, took time.Duration) {
-	if after := b.slowAfter.Load(); after == 0 || int64(took) < after {
-		return
-	}
-	run := slowRun{keyspace, strings.Clone(text[:min(len(text), maxText+1)]), took, time.Now()}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.mu.slow = append(b.mu.slow[max(0, len(b.mu.slow)+1-MaxSlow):], run)
-}
-
-// Slow gives first the statements whose slow runs took longest together.
-func (b *Board) Slow() []SlowStatement {
-	b.mu.Lock()
-	runs := slices.Clone(b.mu.slow)
-	b.mu.Unlock()
-	all, places := []SlowStatement{}, map[[2]string]int{}
-	for _, run := range runs {
-		name := [2]string{run.keyspace, WithoutValues(run.text)}
-		if _, known := places[name]; !known {
-			places[name] = len(all)
-			all = append(all, SlowStatement{Keyspace: name[0], Statement: name[1]})
-		}
-		s := &all[places[name]]
-		s.Times++
-		s.Seconds += run.took.Seconds()
-		s.MostSeconds, s.Last = max(s.MostSeconds, run.took.Seconds()), run.ended.UTC()
-	}
-	slices.SortStableFunc(all, func(a, b SlowStatement) int { return cmp.Compare(b.Seconds, a.Seconds) })
-	return all
-}
-
-// Begin lists a query until end is called, and gives the context to run it in. The list shows ProgressOf(ctx).
-func (b *Board) Begin(ctx context.Context, q RunningQuery) (_ context.Context, end func()) {
+// Begin lists a query until end is called, and gives the context to run it in. The list shows ProgressOf(ctx). t may be nil.
+func (b *Board) Begin(ctx context.Context, q RunningQuery, t *Tally) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.running == nil {
-		b.mu.running = map[uint64]query{}
+		b.mu.running, b.mu.lastID = map[uint64]query{}, rand.Uint64N(maxFirstID)
 	}
 	b.mu.lastID++
 	id := b.mu.lastID
-	b.mu.running[id] = query{q, time.Now(), cancel, ProgressOf(ctx)}
+	b.mu.running[id] = query{q, time.Now(), cancel, ProgressOf(ctx), t}
+	t.addRunning(1)
 	return ctx, func() {
 		cancel(nil)
+		t.addRunning(-1)
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		delete(b.mu.running, id)

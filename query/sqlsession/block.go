@@ -182,7 +182,7 @@ func (c *Connection) end(ctx context.Context, cmd *syntax.Command) (tag string, 
 	if tag = cmd.Verb; c.block.failed || tag == "ROLLBACK" {
 		tag = "ROLLBACK"
 		c.rollBack()
-	} else if err := c.commit(ctx); err != nil {
+	} else if err := c.engine.WatchCommand(ctx, &c.session, "COMMIT", c.commit); err != nil {
 		c.rollBack()
 		return "", err
 	}

@@ -350,7 +350,7 @@ func (c *Connection) Command(ctx context.Context, cmd *syntax.Command) (tag stri
 	case "RELEASE":
 		err = c.leaveSavepoint(cmd)
 	case "LOCK TABLE":
-		err = c.lock(ctx, cmd)
+		err = c.engine.WatchCommand(ctx, &c.session, cmd.Verb, func(ctx context.Context) error { return c.lock(ctx, cmd) })
 	case "DISCARD ALL":
 		err = c.discardAll(ctx)
 	case "DISCARD TEMP":

@@ -51,6 +51,8 @@ type Engine interface {
 	// RunBody runs an authorized plan on p.Buffer, or without a buffer on the cluster.
 	RunBody(ctx context.Context, s *Session, planned *plan.Plan, p *exec.Params) (*exec.Result, error)
 	Abandon(pageState []byte)
+	// WatchCommand lists and counts a command that has no plan and may wait, such as COMMIT.
+	WatchCommand(ctx context.Context, s *Session, verb string, run func(context.Context) error) error
 }
 
 // Session is what the engine knows of a statement's client. A Connection has one, and so has a client without SQL's

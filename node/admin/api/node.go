@@ -69,9 +69,21 @@ type Setting struct {
 	Help    string `json:"help"`
 }
 
-// RunningQueries lists the queries that one node is coordinating.
+// RunningQueries lists the queries that the nodes are coordinating, the longest first.
 type RunningQueries struct {
 	Queries []activity.RunningQuery `json:"queries"`
+	Unheard []string                `json:"unheard" doc:"nodes that have not answered, with the reason"`
+}
+
+// Statements has the statistics of statements, summed over the nodes.
+type Statements struct {
+	Statements []activity.Statement `json:"statements"`
+	Unheard    []string             `json:"unheard" doc:"nodes that have not answered, with the reason"`
+}
+
+// StatementsReset is the answer to a reset of the statistics.
+type StatementsReset struct {
+	Unheard []string `json:"unheard" doc:"nodes that have not answered, with the reason"`
 }
 
 // LockWaits lists who waits for whom in the cluster.
@@ -108,10 +120,11 @@ type Jobs struct {
 	Jobs []background.Status `json:"jobs"`
 }
 
-// SlowStatements lists the statements of one node's last 1,000 slow executions.
+// SlowStatements lists the statements that have had slow runs on any node.
 type SlowStatements struct {
 	After      string                   `json:"slow_query_log_timeout"`
 	Statements []activity.SlowStatement `json:"statements"`
+	Unheard    []string                 `json:"unheard" doc:"nodes that have not answered, with the reason"`
 }
 
 // Hot lists the most requested partitions of the whole cluster.

@@ -13,6 +13,7 @@ var otherCommands = map[string][]string{
 	"takes no table": {
 		"start", "demo", "doctor", "health", "tablespaces", "settings", "cert", "access-key", "generate", "version",
 		"replication",
+		"statements",
 		"jobs", "profile", "backup list", "upgrade",
 	},
 	"only reports": {"status", "hot", "tombstones", "verify", "check-bucket", "changes digest"},

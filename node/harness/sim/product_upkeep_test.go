@@ -120,6 +120,7 @@ func (r *productRun) maintain(s productStep) stepOutcome {
 		for _, path := range strings.Fields("ring schema tables repair node node/tables node/histograms queries locks slow jobs history") {
 			r.admin(via, "GET /v1/%s", path)
 		}
+		r.checkStatements(via)
 		for _, t := range r.db.Tables() {
 			r.admin(via, "GET /v1/endpoints/%s/%s?key=0", t.Keyspace, t.Name)
 			r.admin(via, "GET /v1/history?last=24h&table=%s.%s", t.Keyspace, t.Name)

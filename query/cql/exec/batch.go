@@ -181,7 +181,7 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 	}
 	if kind == cql.Unlogged {
 		if points := r.asPoints(writes); points != nil {
-			req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Points: points, Statement: r.statement()}
+			req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteUnloggedBatch, Points: points}
 			return &Result{Kind: ResultVoid}, r.send(req)
 		}
 	}
@@ -189,7 +189,7 @@ func (r *request) apply(kind cql.BatchKind, planned []*plan.Write, writes []coor
 	if err != nil {
 		return nil, err
 	}
-	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace, Statement: r.statement()}
+	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: coordinator.WriteBatch, Writes: writes, Trace: r.trace}
 	if kind == cql.Unlogged {
 		req.Kind = coordinator.WriteUnloggedBatch
 	}

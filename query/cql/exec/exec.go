@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/coordinator/turnqueue"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/constraints"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -76,6 +77,8 @@ type Params struct {
 	Identity       string   // the role that asks, as the engine sets it; "": nobody is asked for one, or the node itself asks
 
 	Operation metrics.Operation // set by the engine, for the protocol server's metrics
+	// Tally counts the rows that the request reads. The engine sets it, and records the request, except for Start. It may be nil.
+	Tally *activity.Tally
 
 	// NeedsRow says that the client could take an empty page for the end of the result.
 	NeedsRow bool
@@ -550,8 +553,7 @@ func (r *request) timestamp() int64 {
 	return r.stamp
 }
 
-// Brief reports whether a plan is as a rule one request to the coordinator: a plain write, or a page of one partition. The coordinator times those anyway, and is told
-// the statement, so that nobody else has to read a clock for it.
+// Brief reports whether a plan is as a rule one request to the coordinator: a plain write, or a page of one partition.
 func Brief(p *plan.Plan) bool {
 	switch body := p.Body.(type) {
 	case *plan.Write:
@@ -565,15 +567,4 @@ func Brief(p *plan.Plan) bool {
 		return body.Where.Keys != nil && body.Table.View == nil && body.AsOf == nil && body.CDC == nil && !body.Grouped && !body.Filtering && !p.Calls
 	}
 	return false
-}
-
-// statement is what the coordinator times a request as; "": the engine times it.
-func (r *request) statement() string {
-	switch {
-	case r.plan == nil:
-		return "BATCH"
-	case Brief(r.plan):
-		return r.plan.Text
-	}
-	return ""
 }

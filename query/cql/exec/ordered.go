@@ -225,7 +225,7 @@ func (m *shardMerge) begin(s *shard, limits *storeapi.ReadSpec) *waiter {
 	s.spec.RowLimit, s.spec.PartitionRows = min(limits.RowLimit, share<<min(s.reads, 16)), limits.PartitionRows
 	s.reads++
 	r := m.w.r
-	request := coordinator.ReadRequest{Level: r.params.Level, Table: m.w.sel.Table, Spec: s.spec, Trace: r.trace, Statement: r.statement()}
+	request := coordinator.ReadRequest{Level: r.params.Level, Table: m.w.sel.Table, Spec: s.spec, Trace: r.trace}
 	request.LiveOnly = m.w.liveOnly()
 	return r.x.beginRead(r.ctx, &request)
 }

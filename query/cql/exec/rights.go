@@ -110,15 +110,23 @@ func masksFor(role *schema.Access, tables []*schema.Table) string {
 
 // sourceOf returns the source of a system table's rows. Without SELECT on a table of system_traces, a role sees only its
 // own traces there. Only superusers see the errors of background jobs, and only a table's readers its top partitions.
+// Only superusers see the statements of other roles.
 func (r *request) sourceOf(t *schema.Table) (systables.Source, error) {
 	jobs := t.Keyspace == "system_views" && t.Name == "jobs"
 	keys := t.Keyspace == "system" && t.Name == "top_partitions"
-	if t.Keyspace != "system_traces" && !jobs && !keys {
+	statements := t.Keyspace == "system_views" && t.Name == "statements"
+	if t.Keyspace != "system_traces" && !jobs && !keys && !statements {
 		return r.x.node, nil
 	}
 	me, err := r.asker()
 	if err != nil {
 		return nil, err
+	}
+	if statements {
+		if me.superuser() {
+			return systables.StatementsOf(r.x.node, ""), nil
+		}
+		return systables.StatementsOf(r.x.node, me.Name), nil
 	}
 	if keys {
 		return systables.WithKeysOf(r.x.node, func(of *schema.Table) bool {

@@ -204,14 +204,13 @@ type rowRequest struct {
 	writes    []coordinator.Write
 	rows      int64
 	bytes     int
-	statement string
 	generated []txn.Read // see noteGeneratedKey
 	sorted    bool       // see rowsorter.go
 }
 
 // takePending returns the pending rows once they may be sent. It takes a slot, if the writer has any.
 func (w *RowWriter) takePending() (rowRequest, error) {
-	next := rowRequest{writes: w.pending, rows: int64(w.rows), bytes: w.bytes, statement: w.builder.statement()}
+	next := rowRequest{writes: w.pending, rows: int64(w.rows), bytes: w.bytes}
 	w.pending, w.rows, w.bytes = nil, 0, 0
 	next.generated, w.builder.generated = w.builder.generated, nil
 	if err := w.err(); err != nil || next.rows == 0 {
@@ -274,7 +273,7 @@ func (w *RowWriter) rowsError(err error) error {
 
 func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 	defer budget.Recover(&err, "writing rows")
-	writes, rows, statement := next.writes, next.rows, next.statement
+	writes, rows := next.writes, next.rows
 	r.openMemory()
 	if err := r.retained.Charge(mutationCopies * next.bytes); err != nil {
 		return plan.MemoryError(err)
@@ -302,7 +301,7 @@ func (w *RowWriter) send(r *request, next rowRequest) (err error) {
 		return w.sendInRounds(r, writes, rows)
 	}
 	err = w.whileOverloaded(func() error {
-		req := &coordinator.WriteRequest{Level: w.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: writes, Statement: statement}
+		req := &coordinator.WriteRequest{Level: w.params.Level, Kind: coordinator.WriteUnloggedBatch, Writes: writes}
 		if len(writes) == 1 {
 			req.Kind = coordinator.WriteSimple
 		}

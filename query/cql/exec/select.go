@@ -175,6 +175,7 @@ type walk struct {
 
 	first     firstPage // of the next partition
 	pageBytes int       // read of the current partition
+	pageRows  int       // read of the current page
 
 	tombstones int  // met so far, of an aggregate in this page of the replicas
 	dropped    bool // the table has had columns that are gone: their cells don't make a row live
@@ -267,6 +268,9 @@ func (w *walk) tokens() error {
 		return w.end(err)
 	}
 	if w.sel.InKeyOrder() {
+		if !w.sel.Where.ComparesKeys() && (w.filters() || w.sel.Limit == nil) {
+			w.r.params.Tally.Scans()
+		}
 		return w.keyRanges(&spec)
 	}
 	if spec.Range, empty, err = w.sel.Where.Range(&w.r.env); err != nil || empty {
@@ -280,6 +284,9 @@ func (w *walk) tokens() error {
 	}
 	if err := w.skipSeries(&spec); err != nil {
 		return err
+	}
+	if spec.Match == nil && spec.Keys == nil {
+		w.r.params.Tally.Scans()
 	}
 	return w.readRange(&spec)
 }
@@ -410,7 +417,9 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	}
 	w.pageBytes += len(page)
 	before := w.o.count
+	w.pageRows = 0
 	stop, full, err := w.page(page)
+	w.r.params.Tally.Read(w.pageRows)
 	if err == nil && w.near != nil {
 		err = w.near.endPage(stop != nil && len(stop.Key) > 0 && !w.endsSpan(stop))
 	}
@@ -551,10 +560,13 @@ func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 		case row.PagePartition:
 			full, err = w.enter()
 		case row.PageRow:
+			w.pageRows++
 			full, err = w.row()
 		case row.PageCount:
+			w.pageRows += w.reader.Count
 			full, err = w.counted(w.reader.Count)
 		case row.PagePicked:
+			w.pageRows += w.reader.Count
 			full, err = w.picked()
 		case row.PageFolded:
 			err = w.o.merge(w.reader.Values)

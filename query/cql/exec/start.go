@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 )
@@ -86,10 +88,12 @@ func (x *Executor) startWrite(ctx context.Context, p *plan.Plan, w *plan.Write, 
 	}
 	if len(s.req.Writes) == 0 { // only unset values: nothing to write
 		s.release()
+		params.Tally.Record(activity.Outcome{})
 		done(void, nil)
 		return true
 	}
 	x.started.writes.Add(1)
+	s.begun = metrics.Now()
 	x.cluster.Write(ctx, &s.req, s.onEnd)
 	return true
 }
@@ -103,6 +107,7 @@ type startedWrite struct {
 	room []byte               // of their bytes
 	done func(*Result, error)
 
+	begun   metrics.Instant
 	onEnd   func(error) // end, made once
 	onSpent func()      // release, made once
 }
@@ -130,7 +135,7 @@ func (s *startedWrite) open(w *plan.Write) bool {
 	if s.bind(s.plan, s.params.Values, s.params.Unset, s.params.Names) != nil {
 		return false
 	}
-	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent, Statement: s.plan.Text}
+	s.req = coordinator.WriteRequest{Level: s.params.Level, Kind: kindOf(w), Spent: s.onSpent}
 	var err error
 	s.req.Writes, err = s.mutations(s.one[:0], w, s.timestamp())
 	s.room = s.env.Room
@@ -151,6 +156,7 @@ func (s *startedWrite) release() {
 
 func (s *startedWrite) end(err error) {
 	s.x.started.writes.Add(-1)
+	s.params.Tally.Record(activity.Outcome{Took: s.begun.Elapsed(), Failed: err != nil})
 	if err != nil {
 		s.done(nil, ClientError(withRetryAdvice(&s.req, err)))
 		return
@@ -168,7 +174,8 @@ type startedRead struct {
 	done   func(*Result, error)
 	onPage func([]byte, error) // receive, made once
 
-	counted bool // in starts, which a read that is answered from memory never enters
+	counted bool            // in starts, which a read that is answered from memory never enters
+	begun   metrics.Instant // 0 for a row that is at hand: see activity.FromMemory
 }
 
 var startedReads sync.Pool
@@ -213,6 +220,9 @@ func (x *Executor) startRead(ctx context.Context, p *plan.Plan, sel *plan.Select
 		s.release()
 		return false
 	}
+	if !sel.OneRow() {
+		s.begun = metrics.Now()
+	}
 	if page, ok := s.atHand(); ok {
 		s.take(page, nil)
 		return true
@@ -252,7 +262,7 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	spec := &s.read.Spec
 	one, ok := s.walk.onePartition(spec)
 	spec.Token, spec.Key = one.Token, one.Key
-	s.read.Level, s.read.Table, s.read.Statement = s.params.Level, s.walk.sel.Table, s.plan.Text
+	s.read.Level, s.read.Table = s.params.Level, s.walk.sel.Table
 	s.read.LiveOnly, s.read.Reduction, s.read.Elements = s.walk.liveOnly(), s.walk.reduction, s.walk.elements
 	return ok
 }
@@ -262,6 +272,9 @@ func (s *startedRead) fetch() {
 	if !s.counted {
 		s.counted = true
 		s.count(1)
+	}
+	if s.begun == 0 {
+		s.begun = metrics.Now()
 	}
 	s.walk.shape(&s.read.Spec)
 	s.walk.reads++
@@ -288,8 +301,21 @@ func (s *startedRead) take(page []byte, err error) {
 	if s.counted {
 		s.count(-1)
 	}
+	s.record(res)
 	s.done(res, err)
 	s.release()
+}
+
+// record counts the read in the statistics. res is nil if the read has failed.
+func (s *startedRead) record(res *Result) {
+	o := activity.Outcome{Took: activity.FromMemory, LaterPage: len(s.params.PageState) > 0, Failed: res == nil}
+	if s.begun != 0 {
+		o.Took = s.begun.Elapsed()
+	}
+	if res != nil {
+		o.Rows = res.RowCount
+	}
+	s.params.Tally.Record(o)
 }
 
 // result is what a page ends the statement with; neither result nor error: another page is needed. A panic is this statement's error, not the node's end.

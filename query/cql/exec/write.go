@@ -33,7 +33,7 @@ func (r *request) write(w *plan.Write) (*Result, error) {
 		_, err := r.writeInRound(w)
 		return &Result{Kind: ResultVoid}, err
 	}
-	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace, Statement: r.statement()}
+	req := &coordinator.WriteRequest{Level: r.params.Level, Kind: kindOf(w), Trace: r.trace}
 	if w.Plain() && !counted && r.params.Buffer == nil {
 		r.borrowBuffer(req)
 	}

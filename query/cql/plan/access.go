@@ -173,7 +173,7 @@ func readable(keyspace, table string) bool {
 	case "system_distributed":
 		return table == "cdc_generation_timestamps" || table == "cdc_streams_descriptions_v2"
 	case "system_views":
-		return table == "declared_columns" || table == "table_kinds"
+		return table == "declared_columns" || table == "table_kinds" || table == "statements"
 	case "system":
 		return table == "local" || table == "peers" || table == "peers_v2" || table == "size_estimates" || table == "table_estimates"
 	}

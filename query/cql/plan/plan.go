@@ -122,6 +122,8 @@ type Plan struct {
 	Text string
 	// Hash is HashIn(Session).
 	Hash uint64
+	// Fingerprint is activity.Fingerprint(Text), or 0 if nobody has computed it.
+	Fingerprint uint64
 	// Cost is the memory that planning was charged, in bytes. Whoever keeps the plan charges as much.
 	Cost int
 	// Warnings for the client.

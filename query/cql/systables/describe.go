@@ -48,6 +48,7 @@ var descriptions = map[string]string{
 	"system_views.settings":     "Current settings of this node. Secrets are redacted.",
 	"system_views.lock_waits":   "SQL sessions of all nodes that wait for a lock, and whom they wait for.",
 	"system_views.sql_queries":  "SQL queries that this node coordinates, and their progress.",
+	"system_views.statements":   "Statistics of all nodes' statements, by total time. Only superusers see those of other roles.",
 	"system_views.index_builds": "Progress of building each index and materialized view on this node.",
 	"system_views.jobs":         "Background jobs of this node. Only superusers see the text of last_error.",
 	"system_views.anti_entropy": "When each token range of this node was last repaired, and what differed.",

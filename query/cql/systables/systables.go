@@ -91,6 +91,7 @@ func init() { // not in the declaration: the rows of system_schema go through ke
 		"system_views.transactional_tables": transactionalRows,
 		"system_views.settings":             settingRows,
 		"system_views.lock_waits":           lockWaitRows,
+		"system_views.statements":           statementRows,
 		"system_views.sql_queries":          queryRows,
 		"system_virtual_schema.columns":     virtualColumnRows,
 

@@ -252,6 +252,21 @@ var definitions = []definition{
 		statement text
 		username text
 		waits_for_client boolean`},
+	{"system_views", "statements", "statistics of the statements of all nodes, by total time", `
+		scope text partition_key
+		rank int clustering
+		calls bigint
+		errors bigint
+		keyspace_name text
+		p99_ms double
+		rows_read bigint
+		rows_returned bigint
+		running bigint
+		scans boolean
+		statement text
+		total_ms double
+		unheard frozen<list<text>>
+		username text`},
 	{"system_views", "declared_columns", "columns in their declared order, with their defaults and SQL types", `
 		keyspace_name text partition_key
 		table_name text clustering

@@ -130,6 +130,9 @@ type call struct {
 	host    string
 	body    []byte
 	plan    plan.Plan // for the audit log; its Needs are those of the last allow
+
+	watches bool // the next allow has operators see the request, under that table
+	watched query.Watched
 }
 
 // allow checks that the role may do something with a table. Whoever sees a table with masks must see it unmasked: a
@@ -140,6 +143,10 @@ func (c *call) allow(t *table, may schema.Permissions) error {
 	}
 	if !slices.Contains(c.plan.Tables, t.Table) {
 		c.plan.Tables = append(c.plan.Tables, t.Table)
+	}
+	if c.watches {
+		c.watches = false
+		c.ctx, c.watched = c.Engine.Watch(c.ctx, c.session, "DynamoDB "+c.plan.Kind, t.Table)
 	}
 	return c.Engine.CheckPlan(c.session, &c.plan)
 }

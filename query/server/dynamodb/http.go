@@ -120,6 +120,8 @@ func (c *call) run(r *http.Request, name string) (_ []byte, err error) {
 	}
 	c.requests[name].Add(1)
 	c.plan.Kind, c.plan.Body = name, auditedAs[op.kind]
+	c.watches = op.kind != metrics.OpSchema
+	defer func() { err = c.watched.End(err) }()
 	result, err := op.run(c, c.body)
 	if op.kind != metrics.OpSchema { // those are audited as the statements that they run
 		c.Engine.AuditPlan(c.session, &c.plan, auditError(err))

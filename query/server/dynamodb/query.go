@@ -300,6 +300,11 @@ func (c *call) answer(s *search) (any, error) {
 			items = append(items, s.projection.Project(item))
 		}
 	})
+	c.watched.Tally.Read(s.count)
+	c.watched.Returned = len(items)
+	if c.plan.Kind == "Scan" {
+		c.watched.Tally.Scans()
+	}
 	for i := 0; i < len(items) && err == nil; i++ {
 		_, err = c.chargeItem(items[i])
 	}

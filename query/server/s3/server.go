@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 const (
@@ -153,6 +154,22 @@ func (r *request) serve() (err error) {
 			return err
 		}
 	}
+	if r.plan == nil { // a preflight has no session
+		return r.operation.run(r)
+	}
+	return r.runWatched()
+}
+
+// runWatched runs the operation where operators can see and cancel it.
+func (r *request) runWatched() (err error) {
+	var table *schema.Table
+	if r.bucket != nil {
+		table = r.bucket.Table
+	}
+	ofClient := r.ctx
+	ctx, watched := r.server.opts.Engine.Watch(ofClient, r.session, r.plan.Kind, table)
+	r.ctx = ctx
+	defer func() { r.ctx, err = ofClient, watched.End(err) }()
 	return r.operation.run(r)
 }
 

@@ -208,7 +208,7 @@ func (r *Runner) begin(
 		seconds = params.Buffer.Seconds()
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.terms.ID, q.sqlValues = randomID(), params.SQLValues
+	q.terms.ID, q.sqlValues, q.tally = randomID(), params.SQLValues, params.Tally
 	if p.Rules.Has(dialect.TransactionTime) {
 		if q.terms.Micros = r.Now().UnixMicro(); !params.Began.IsZero() {
 			q.terms.Began = params.Began.UnixMicro()

@@ -34,7 +34,7 @@ func (r *Runner) readRow(ctx context.Context, p *plan.Plan, params *exec.Params)
 		return nil, err
 	}
 	read := known.(*plan.Plan)
-	own := exec.Params{Values: one.Key(values, read), Level: params.Level, Identity: params.Identity, Waits: true}
+	own := exec.Params{Values: one.Key(values, read), Level: params.Level, Identity: params.Identity, Waits: true, Tally: params.Tally}
 	if own.Values == nil || !fault.OneRow.Take() {
 		return nil, nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
+	"github.com/nodedb/nodedb/query/activity"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/settings"
@@ -69,6 +70,7 @@ type query struct {
 	terms    terms
 	rights   exec.Rights      // zero on a node that runs a task for another
 	backend  settings.Backend // nil there too, and outside the PostgreSQL port
+	tally    *activity.Tally  // nil on a node that runs a task for another
 	warnings warnings
 	failed   sync.Map // of the nodes that didn't answer a task: they get no more
 

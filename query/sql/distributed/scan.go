@@ -338,6 +338,7 @@ func (s *scan) mostAhead(todo []task) int {
 
 func (q *query) count(o outcome) {
 	q.pages.Add(1)
+	q.tally.Read(o.read)
 	if q.rows.Add(int64(o.read)); o.cached {
 		q.cached.Add(1)
 	}
@@ -374,6 +375,7 @@ func (r ringScan) report() {
 			"restrict the partition key", r.node.Table.FullName())
 	}
 	r.q.warnings.add(r.q.ScanWarning(r.node))
+	r.q.tally.Scans()
 }
 
 // tasks returns the first task of each range, in the order of the ring.

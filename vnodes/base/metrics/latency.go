@@ -69,12 +69,15 @@ func (l *Latency) Observe(d time.Duration) {
 	}
 }
 
+// Sum returns the total of the durations so far.
+func (l *Latency) Sum() time.Duration { return time.Duration(l.sum.Load()) * time.Microsecond }
+
 // Snapshot returns the counts so far.
 func (l *Latency) Snapshot() (d Distribution) {
 	for i := range l.counts {
 		d.Counts[i] = l.counts[i].Load()
 	}
-	d.Sum = time.Duration(l.sum.Load()) * time.Microsecond
+	d.Sum = l.Sum()
 	return d
 }
 

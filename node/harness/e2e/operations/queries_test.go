@@ -43,7 +43,7 @@ func TestSlowAndRunningQueries(t *testing.T) {
 		"UPDATE shop.t SET a = 7 WHERE p = 0 AND c = 0 IF EXISTS": "UPDATE shop.t SET a = ? WHERE p = ? AND c = ? IF EXISTS",
 		"SELECT a FROM shop.t WHERE p = 0 AND c = 0":              "SELECT a FROM shop.t WHERE p = ? AND c = ?",
 		"SELECT a FROM shop.t WHERE p = 0":                        "SELECT a FROM shop.t WHERE p = ?",
-		"SELECT a FROM shop.t WHERE p IN (0, 3)":                  "SELECT a FROM shop.t WHERE p IN (?, ?)",
+		"SELECT a FROM shop.t WHERE p IN (0, 3)":                  "SELECT a FROM shop.t WHERE p IN (?)",
 	} {
 		execPrepared(t, n, 2, cql)
 		e2e.Ask(t, n, consistency.All, cql)
