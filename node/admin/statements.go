@@ -150,7 +150,8 @@ func (a *API) resetStatements(*http.Request) (api.StatementsReset, error) {
 
 func (a *API) slowStatements(*http.Request) (api.SlowStatements, error) {
 	sum, unheard := a.sumCounts("")
-	return api.SlowStatements{After: time.Duration(a.Cluster.Config().SlowQueryTimeout).String(), Statements: sum.Slow(), Unheard: unheard}, nil
+	after := time.Duration(a.Cluster.Config().SlowQueryTimeout)
+	return api.SlowStatements{After: after.String(), Statements: sum.Slow(), Unheard: unheard}, nil
 }
 
 func (a *API) runningQueries(*http.Request) (api.RunningQueries, error) {

@@ -11,7 +11,8 @@ import (
 
 func TestWithoutValues(t *testing.T) {
 	for text, want := range map[string]string{
-		"SELECT p1, \"it's 2\" FROM t3\n WHERE a = 'o''neil' AND b = $1;":                     `SELECT p1, "it's 2" FROM t3 WHERE a = ? AND b = ?`,
+		"SELECT p1, \"it's 2\" FROM t3\n WHERE a = 'o''neil' AND b = $1;": `SELECT p1, "it's 2" FROM t3 WHERE a = ? AND b = ?`,
+
 		"(-1.5e-3, 0xCAFE, 1h30m, P1DT2H, TRUE, truer, abcdef12-abcd-abcd-abcd-abcdefabcdef)": "(?, ?, ?, ?, ?, truer, ?)",
 
 		"(P0001-02-03T04:05:06, .5, a-1, null) IS NOT NULL":        "(?, ?, a-?, ?) IS NOT NULL",

@@ -18,7 +18,7 @@ func (r *productRun) checkStatements(via int) {
 		r.failf("answer", "%v", err)
 	}
 	if !slices.ContainsFunc(all.Statements, func(s activity.Statement) bool {
-		return s.Statement == "SELECT rank FROM system_views.statements LIMIT ?" && s.Calls-s.Errors == 2
+		return s.Statement == "SELECT rank FROM system_views.statements LIMIT ?" && s.Calls >= 2 // a lost answer is requested again
 	}) {
 		r.failf("statements", "node %d has not counted two queries: %+v", via, all)
 	}

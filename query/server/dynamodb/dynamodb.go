@@ -146,7 +146,8 @@ func (c *call) allow(t *table, may schema.Permissions) error {
 	}
 	if c.watches {
 		c.watches = false
-		c.ctx, c.watched = c.Engine.Watch(c.ctx, c.session, "DynamoDB "+c.plan.Kind, t.Table)
+		asNamed := &schema.Table{Keyspace: t.Keyspace, Name: t.name}
+		c.ctx, c.watched = c.Engine.Watch(c.ctx, c.session, "DynamoDB "+c.plan.Kind, asNamed)
 	}
 	return c.Engine.CheckPlan(c.session, &c.plan)
 }

@@ -45,15 +45,15 @@ func TestAScanIsFoundAndCancelledThroughOtherNodes(t *testing.T) {
 		first := e2e.AnswerAt[api.Statements](t, c.Nodes[1], "/v1/statements?top=1").Statements[0]
 		return e2e.Not(first.Running == 1 && first.Scans, "the scan is the costliest statement")
 	})
-	t.Log(command(c.Nodes[1], `(?s)^[^\n]*\n[^\n]*\n[^\n]*\n│ SELECT sum\([^\n]*\(\+1 running\)[^\n]* yes .*<> \?.*`))
+	command(c.Nodes[1], `^(.*\n){3}│ SELECT sum\(.*\(\+1 running\).* yes (?s:.*)<> \?`)
 	command(c.Nodes[1], `"scans": ?true`, "--json", "--top", "1")
 	listed := command(c.Nodes[2], `│ +\d+ │[^│]*│ `+c.Nodes[0].Address+` `, "--running")
 	command(c.Nodes[2], "was cancelled", "--cancel", strings.Fields(listed)[1])
 	if err := <-ended; !strings.Contains(fmt.Sprint(err), "cancelled by an operator") {
 		t.Errorf("the client gets %v", err)
 	}
-	first := e2e.Ask(t, c.Nodes[2], consistency.One, "SELECT rank FROM system_views.statements WHERE errors = 1 AND scans = true ALLOW FILTERING")
-	e2e.WantRows(t, first, []string{"1"})
+	const rankOfScan = "SELECT rank FROM system_views.statements WHERE errors = 1 AND scans = true ALLOW FILTERING"
+	e2e.WantRows(t, e2e.Ask(t, c.Nodes[2], consistency.One, rankOfScan), []string{"1"})
 
 	e2e.Kill(t, c.Nodes[0])
 	for _, list := range []string{"--top=1", "--running", "--slow"} {
