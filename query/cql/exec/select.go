@@ -175,6 +175,7 @@ type walk struct {
 
 	first     firstPage // of the next partition
 	pageBytes int       // read of the current partition
+	pageRows  int       // read of the current page
 
 	tombstones int  // met so far, of an aggregate in this page of the replicas
 	dropped    bool // the table has had columns that are gone: their cells don't make a row live
@@ -261,6 +262,9 @@ func (w *walk) run() error {
 
 // tokens walks a range of tokens.
 func (w *walk) tokens() error {
+	if w.sel.Scans() {
+		w.r.params.Tally.Scans()
+	}
 	var spec storeapi.ReadSpec
 	empty, err := w.specify(&spec)
 	if err != nil || empty {
@@ -410,7 +414,9 @@ func (w *walk) take(page []byte) (ended, stopped bool, err error) {
 	}
 	w.pageBytes += len(page)
 	before := w.o.count
+	w.pageRows = 0
 	stop, full, err := w.page(page)
+	w.r.params.Tally.Read(w.pageRows)
 	if err == nil && w.near != nil {
 		err = w.near.endPage(stop != nil && len(stop.Key) > 0 && !w.endsSpan(stop))
 	}
@@ -551,10 +557,13 @@ func (w *walk) page(page []byte) (stop *row.Position, full bool, err error) {
 		case row.PagePartition:
 			full, err = w.enter()
 		case row.PageRow:
+			w.pageRows++
 			full, err = w.row()
 		case row.PageCount:
+			w.pageRows += w.reader.Count
 			full, err = w.counted(w.reader.Count)
 		case row.PagePicked:
+			w.pageRows += w.reader.Count
 			full, err = w.picked()
 		case row.PageFolded:
 			err = w.o.merge(w.reader.Values)

@@ -208,7 +208,8 @@ func (r *Runner) begin(
 		seconds = params.Buffer.Seconds()
 	}
 	q := r.newQuery(p, terms{Level: params.Level, Identity: params.Identity, Seconds: seconds, Millis: r.Now().UnixMilli()})
-	q.terms.ID, q.terms.ScansForbiddenBy, q.sqlValues = randomID(), params.ScansForbiddenBy, params.SQLValues
+	q.terms.ID, q.terms.ScansForbiddenBy = randomID(), params.ScansForbiddenBy
+	q.sqlValues, q.tally = params.SQLValues, params.Tally
 	if p.Rules.Has(dialect.TransactionTime) {
 		if q.terms.Micros = r.Now().UnixMicro(); !params.Began.IsZero() {
 			q.terms.Began = params.Began.UnixMicro()
