@@ -70,6 +70,8 @@ func TestHTTPRunsSQLThatCQLRefuses(t *testing.T) {
 		s.post("/v1/query", "UPDATE ks.t SET n = n + 1 WHERE k = 1 AND c = 1 RETURNING n", `[{"n":12}]`, "Idempotency-Key", "once")
 	}
 	s.post("/v1/query", `{"cql": "DELETE FROM ks.t WHERE v = ?", "params": ["a"]}`, confirm)
+	s.post("/v1/query?language=sql", "EXPLAIN DELETE FROM ks.t", "Delete ks.t")
+	s.post("/v1/query?language=sql", "EXPLAIN ANALYZE UPDATE ks.t SET n = 0", "EXPLAIN ANALYZE of UPDATE is not supported")
 	s.post("/v1/query", `{"cql": "DELETE FROM ks.t", "language": "sql"}`, ran)
 	for _, text := range []string{"INSERT INTO ks.t VALUES (1, 1)", "CREATE TABLE ks.d (a int)", "SELECT n FROM ks.t WHERE v = 'b'"} {
 		if _, err := db.Nodes[0].Engine().Prepare(t.Context(), &query.Session{}, text, ""); err == nil {

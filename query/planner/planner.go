@@ -101,6 +101,8 @@ func (st *Statement) planForDriver() (*plan.Plan, error) {
 	}
 	switch fallsBack := st.has(dialect.SQLFallback) && !st.has(dialect.SQLFirst); {
 	case st.SQLDisabled, st.Memory.Err() != nil:
+	case err != nil && st.has(dialect.SQLFirst) && st.beginsWith("explain"): // CQL's refusal would only blame that word
+		return st.metered(st.sqlThenCQL)
 	case err != nil && fallsBack:
 		return st.planRefused(err)
 	case err != nil:

@@ -122,7 +122,9 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	row, mine, err := s.take(r.Context(), key, hash[:])
 	switch {
 	case err != nil:
-		refuse(w, problemOf(err))
+		p := problemOf(err)
+		p.Detail = fmt.Sprintf("cannot record the %s, so this request has not run: %s", keyHeader, p.Detail) // the console reads this
+		refuse(w, p)
 	case !bytes.Equal(row.request, hash[:]):
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was already used for a different "+
 			"request: use a unique key for each request", keyHeader, key))
