@@ -7,7 +7,7 @@ type Drawn = Node | Node[] | Promise<Node | Node[]>;
 type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
-interface Problem { status: number; detail: string; confirm_sql?: boolean }
+interface Problem { status: number; detail: string; code?: number; confirm_sql?: boolean }
 
 interface SpansAnswer {
   ordered?: {table: string; spans: {after: string; from: string; replicas: string[]; moving_to?: string[]}[]}[];
@@ -155,7 +155,3 @@ interface ChangeLine {
   position?: string;
   error?: Problem;
 }
-
-// JSON source text access, which TypeScript's own declarations lack.
-type Reviver = (key: string, value: unknown, context?: {source: string}) => unknown;
-interface JSON { rawJSON(text: string): object }

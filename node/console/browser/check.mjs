@@ -12,7 +12,7 @@ import axe from 'axe-core';
 import {keepBusy, loadFlights, startCluster} from './cluster.mjs';
 
 const scripts = [
-  'query', 'database', 'guards', 'stored', 'series', 'activity', 'tables', 'names', 'login', 'changes', 'overview', 'nosql',
+  'query', 'database', 'guards', 'exact', 'stored', 'series', 'activity', 'tables', 'names', 'login', 'changes', 'overview', 'nosql',
   'datacenters', 'large',
 ];
 
@@ -32,7 +32,7 @@ const browser = await chromium.launch({
   args: ['--disable-gpu', '--disable-quic', '--disable-sync', '--disable-background-networking',
     '--disable-component-update', '--no-first-run', `--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE ${hosts[0]}, EXCLUDE ${single}`],
 });
-const page = await (await browser.newContext()).newPage();
+const page = await (await browser.newContext({ignoreHTTPSErrors: true})).newPage();
 const errors = []; // a script that provokes an error removes it from this list
 page.on('pageerror', error => errors.push(error.message));
 page.on('console', message => message.type() === 'error' && errors.push(message.text()));
@@ -68,7 +68,7 @@ async function inspect(name) {
 await page.goto(`http://${cluster.hosts[0]}:8181/`);
 for (const name of options.only.split(',')) {
   const {default: script} = await import(`./${name}.mjs`);
-  await script({...cluster, startSingle, page, errors, see, open, inspect}).catch(async error => {
+  await script({...cluster, binary, startSingle, page, errors, see, open, inspect}).catch(async error => {
     if (shots) await page.screenshot({path: `${shots}/failed.png`, fullPage: true});
     console.error('errors in the page:', errors);
     throw error;

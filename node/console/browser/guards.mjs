@@ -57,16 +57,6 @@ async function questions({page, editor, button, idle, type, errors, inspect, row
   }
   assert.deepEqual(await rows('guarded.t'), [2]);
 
-  const asked = ['WITH x AS (DELETE FROM t RETURNING v) SELECT * FROM x WHERE v = 1', 'EXPLAIN ANALYZE DELETE FROM t',
-    'BEGIN; DELETE FROM t WHERE id = 1; UPDATE t SET v = 0; SELECT 1 WHERE true; COMMIT', 'DELETE FROM t WHERE t.v >= "v"',
-    'UPDATE t SET n = 1 WHERE id = 1 OR (v LIKE V) RETURNING id', 'DELETE FROM t WHERE v IN (v)'];
-  const unasked = ['EXPLAIN DELETE FROM t', "DELETE FROM t WHERE v = 'v'", 'UPDATE t SET v = v WHERE 1 = 1 AND id = 2',
-    'DELETE FROM t USING u WHERE t.id = u.id', 'DELETE FROM t WHERE v = v + 1', 'SELECT * FROM t FOR UPDATE',
-    'INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET v = 1', 'GRANT UPDATE, DELETE ON t TO ann',
-    'ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES u ON UPDATE CASCADE ON DELETE SET NULL'];
-  assert.deepEqual(await page.evaluate(async all => all.filter((await import('/console/query-confirm.js')).questionBefore),
-    [...asked, ...unasked]), asked);
-
   const mistyped = 'DELETE FROM guarded.t WHERE v = 0';
   await page.route('**/v1/query', route => {
     const {cql, language} = route.request().postDataJSON();

@@ -1,5 +1,5 @@
 // The parts of CodeMirror that the console uses. After a change, run ./build.
-export {acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap} from '@codemirror/autocomplete';
+export {acceptCompletion, autocompletion} from '@codemirror/autocomplete';
 export {defaultKeymap, history, historyKeymap} from '@codemirror/commands';
 export {SQLDialect} from '@codemirror/lang-sql';
 export {HighlightStyle, bracketMatching, syntaxHighlighting} from '@codemirror/language';

@@ -2,7 +2,7 @@
 import {accepted, Refusal, send} from './http.js';
 import {html, link, note, number, outdated, problem, section, table} from './kit.js';
 import {objectName} from './names.js';
-import {exact} from './query-values.js';
+import {jsonOf, parseExact} from './query-values.js';
 import {asTime, timeTypeOf} from './times.js';
 
 const shownChanges = 200;
@@ -12,15 +12,15 @@ const retryMilliseconds = 2000;
 const operations = {c: 'INSERT', u: 'UPDATE', d: 'DELETE', t: 'TRUNCATE'};
 
 /** @param {[string, unknown][]} pairs */
-const assignments = pairs => pairs.map(([name, value]) => `${name} = ${JSON.stringify(value)}`);
+const assignments = pairs => pairs.map(([name, value]) => `${name} = ${jsonOf(value)}`);
 
 // written describes what a change wrote or deleted, beside its key.
 /** @param {ChangeLine} change */
 function written({op, scope, key, after, elements, range, ttl}) {
   const parts = assignments(Object.entries(after ?? {}).filter(([name]) => !Object.hasOwn(key ?? {}, name)));
   for (const [name, {cleared, put, removed}] of Object.entries(elements ?? {})) {
-    if (put.length && !cleared) parts.push(`${name} + ${JSON.stringify(put)}`);
-    if (removed.length) parts.push(`${name} − ${JSON.stringify(removed)}`);
+    if (put.length && !cleared) parts.push(`${name} + ${jsonOf(put)}`);
+    if (removed.length) parts.push(`${name} − ${jsonOf(removed)}`);
   }
   /** @type {(word: string, bound: Row) => number} */
   const limit = (word, bound) => parts.push(`${word} ${assignments(Object.entries(bound)).join(', ')}`);
@@ -131,7 +131,7 @@ class Follower {
       this.#notice.replaceChildren();
       for (const text of lines) {
         /** @type {ChangeLine} */
-        const line = JSON.parse(text, exact);
+        const line = parseExact(text, member => member === 'range' || member === 'elements' ? 3 : 2);
         if (line.error) throw new Refusal(line.error);
         this.#position = line.position ?? this.#position;
         if (!line.op) continue;

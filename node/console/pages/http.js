@@ -95,14 +95,20 @@ export async function accepted(response) {
 }
 
 /**
- * Returns a route's JSON response, or throws its problem.
+ * Returns the text of a route's response, or throws its problem.
+ * @param {string} path
+ * @param {{signal?: AbortSignal, body?: object, headers?: Record<string, string>}} [options]
+ */
+export async function askForText(path, {signal, body, headers} = {}) {
+  const post = body && {method: 'POST', headers: {'Content-Type': 'application/json', ...headers}, body: JSON.stringify(body)};
+  return (await send(path, {signal, ...post}).then(accepted)).text();
+}
+
+/**
+ * Returns a route's JSON response, or throws its problem. Stored values require parseExact instead.
  * @template T
  * @param {string} path
- * @param {{signal?: AbortSignal, body?: object, reviver?: Reviver}} [options]
+ * @param {{signal?: AbortSignal, body?: object}} [options]
  * @returns {Promise<T>}
  */
-export async function ask(path, {signal, body, reviver} = {}) {
-  const post = body && {method: 'POST', headers: {'Content-Type': 'application/json'}, body: JSON.stringify(body)};
-  const response = await send(path, {signal, ...post}).then(accepted);
-  return JSON.parse(await response.text(), reviver);
-}
+export const ask = async (path, options) => JSON.parse(await askForText(path, options));

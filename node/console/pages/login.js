@@ -4,6 +4,10 @@ import {accepted, keepPassword, loginKey, send, storedLogin, storeLogin, urlOf} 
 import {html, note, problem} from './kit.js';
 
 const loginHours = 12;
+let ownRole = '';
+
+/** Returns the role of this page, however it has logged in, or '' on a node without logins. */
+export const currentRole = () => ownRole;
 
 /** @param {{role: string, token?: string}} login a login, or without a token a logout */
 function changeLogin(login) {
@@ -114,6 +118,7 @@ export async function checkLogin() {
   const loggedOut = role && storedLogin() && !storedLogin()?.token; // a password that the browser has saved must not undo it
   if (ended || loggedOut || response?.status === 401) role = await new Promise(showLoginPage);
   addEventListener('unauthenticated', endLogin);
+  ownRole = role || (response?.ok ? '' : storedLogin()?.role ?? '');
   if (!role) return;
   // Without a token, a certificate or a proxy has logged in, and the console cannot end that.
   const login = storedLogin();

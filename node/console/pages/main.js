@@ -53,6 +53,21 @@ async function show(navigation) {
   }
 }
 
+/**
+ * Lets a button act once for a double click, and a held Enter key run a statement once. Headings sort again at each click.
+ * @param {MouseEvent | KeyboardEvent} event
+ */
+function dropRepeat(event) {
+  const onButton = event.target instanceof Element && event.target.closest('button:not(th button)');
+  const repeats = event instanceof KeyboardEvent
+    ? event.repeat && event.key === 'Enter' && (onButton || event.ctrlKey || event.metaKey) : onButton && event.detail > 1;
+  if (!repeats) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+addEventListener('click', dropRepeat, {capture: true});
+addEventListener('keydown', dropRepeat, {capture: true});
 await checkLogin();
 watchCluster();
 addEventListener('hashchange', show);

@@ -82,7 +82,7 @@ export const completion =
     const {catalog, keyspace} = current();
     const all = candidates(tokens, index, catalog, keyspace);
     const options = [...Map.groupBy(all, option => option.label).values()].map(([first]) => first);
-    // After a complete word, Enter must begin a new line and not accept a longer word.
+    // A complete word requires no list, which would take over the arrow keys.
     if (!explicit && options.some(option => option.label.toLowerCase() === name?.text.toLowerCase())) return null;
     return {from, to: name?.kind === 'quoted' && /^".*"$/.test(name.text) ? name.to : pos, options};
   };

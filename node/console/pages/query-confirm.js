@@ -1,4 +1,4 @@
-// Asks before a statement changes more rows than its author may have meant.
+// Asks before a statement changes or deletes more than its author may have meant.
 import {html} from './kit.js';
 import {codeTokens, nameOf, wordOf} from './query-text.js';
 
@@ -39,14 +39,42 @@ function comparesWithItself(clause) {
   return [...text.join('').matchAll(selfComparison)].some(([, left, , right]) => !left || !right || left === right);
 }
 
+const constantWords = new Set('true false null not is in like ilike between'.split(' '));
+
 /**
- * Returns the question to ask if a text has a DELETE or UPDATE that may change all rows: alone, in a transaction, behind
- * WITH or inside it.
+ * Reports whether a condition, or one side of its OR, names no column, as true and 1 = 1 do.
+ * @param {(Token & {depth: number})[]} condition
+ * @param {number} depth of its own AND and OR
+ * @returns {boolean}
+ */
+function isConstant(condition, depth) {
+  for (const operator of ['or', 'and']) {
+    const at = condition.findIndex(token => token.depth === depth && wordOf(token) === operator);
+    if (at < 0) continue;
+    const [left, right] = [condition.slice(0, at), condition.slice(at + 1)].map(side => isConstant(side, depth));
+    return operator === 'or' ? left || right : left && right;
+  }
+  const enclosed = condition[0]?.text === '(' && condition.slice(0, -1).every(token => token.depth > depth);
+  if (enclosed) return isConstant(condition.slice(1, -1), depth + 1);
+  return !condition.some(token =>
+    token.kind === 'quoted' || (token.kind !== 'string' && /^[\p{L}_]/u.test(token.text) && !constantWords.has(wordOf(token))));
+}
+
+// The last part matches DROP COLUMN, whose second word is optional.
+const dropsData = new RegExp(
+  '(?:^|; )(?:truncate|drop (?:keyspace|database|schema|table|columnfamily|owned)|' +
+    String.raw`alter (?:table|columnfamily) [^;]*\bdrop(?! (?:constraint|default|not|identity|expression)\b))\b`,
+);
+
+/**
+ * Returns the question to ask if a text drops data, or has a DELETE or UPDATE that may change all rows: alone, in a
+ * transaction, behind WITH or inside it.
  * @param {string} text
  */
 export function questionBefore(text) {
   const tokens = codeTokens(text);
   const words = tokens.map(wordOf);
+  if (dropsData.test(tokens.map((token, i) => (token.text === ';' ? ';' : words[i] || '_')).join(' '))) return dropQuestion;
   let explained = false;
   for (const [i, word] of words.entries()) {
     if (word === 'explain' && (!i || tokens[i - 1].text === ';')) explained = true;
@@ -59,7 +87,9 @@ export function questionBefore(text) {
     const indexOf = keyword => statement.findIndex(token => !token.depth && wordOf(token) === keyword);
     if (isUpdate && indexOf('set') < 0) continue;
     if (indexOf('where') < 0) return allRowsQuestion;
-    if (comparesWithItself(statement.slice(indexOf('where')))) return sameColumnQuestion;
+    const clause = statement.slice(indexOf('where'), indexOf('returning') < 0 ? undefined : indexOf('returning'));
+    if (isConstant(clause.slice(1), 0)) return constantQuestion;
+    if (comparesWithItself(clause)) return sameColumnQuestion;
   }
   return undefined;
 }
@@ -73,6 +103,25 @@ const allRowsQuestion = {
 const sameColumnQuestion = {
   ...allRowsQuestion,
   reason: 'A WHERE clause here compares a column with itself, which holds for every value. Text requires single quotes.',
+  agree: 'Run it anyway',
+};
+
+const constantQuestion = {
+  ...sameColumnQuestion,
+  reason: 'A WHERE clause here, or one side of its OR, names no column. If it is true, it holds for every row.',
+};
+
+const dropQuestion = {
+  title: 'Delete this data?',
+  reason: 'A TRUNCATE or DROP here deletes all the data of what it names.',
+  agree: 'Delete it',
+};
+
+export const unkeyedQuestion = {
+  title: 'Run this write without a record?',
+  reason:
+    'The cluster cannot record that the write runs only once, perhaps because too few nodes are up. ' +
+    'If the connection breaks, the browser may send it again, and it is then applied twice.',
   agree: 'Run it anyway',
 };
 

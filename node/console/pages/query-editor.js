@@ -75,14 +75,21 @@ const currentStatement = cm.EditorView.decorations.compute(['doc', 'selection'],
  * @param {cm.EditorView} view
  */
 function typeOverSelection({inputType, data}, view) {
-  const {from, to, empty} = view.state.selection.main;
-  if (empty || inputType !== 'insertText' || !data) return false;
-  const typed = () =>
-    view.state.update(view.state.replaceSelection(data), {userEvent: 'input.type', scrollIntoView: true});
-  const handled = view.state.facet(cm.EditorView.inputHandler).some(handle => handle(view, from, to, data, typed));
-  if (!handled) view.dispatch(typed());
+  return !view.state.selection.main.empty && inputType === 'insertText' && data !== null && type(view, data);
+}
+
+/**
+ * @param {cm.EditorView} view
+ * @param {string} text
+ */
+function type(view, text) {
+  view.dispatch(view.state.replaceSelection(text), {userEvent: 'input.type', scrollIntoView: true});
   return true;
 }
+
+// Enter accepts no completion and adds no indentation, which would become part of a string.
+/** @param {cm.EditorView} view */
+const newLine = view => type(view, '\n');
 
 /**
  * @param {object} options
@@ -106,19 +113,13 @@ export function createEditor({text, complete, keys, onChange}) {
     parent: root,
     doc: text,
     extensions: [
-      cm.Prec.highest(cm.keymap.of(shortcuts)),
-      cm.keymap.of([
-        {key: 'Tab', run: cm.acceptCompletion},
-        ...cm.closeBracketsKeymap,
-        ...cm.defaultKeymap,
-        ...cm.historyKeymap,
-      ]),
+      cm.Prec.highest(cm.keymap.of([...shortcuts, {key: 'Enter', run: newLine, shift: newLine}])),
+      cm.keymap.of([{key: 'Tab', run: cm.acceptCompletion}, ...cm.defaultKeymap, ...cm.historyKeymap]),
       cm.autocompletion({override: [complete], icons: false, maxRenderedOptions: 10}),
       cm.lineNumbers(),
       cm.highlightSpecialChars({addSpecialChars: /\p{Bidi_Control}/u}),
       cm.history(),
       cm.bracketMatching(),
-      cm.closeBrackets(),
       cm.EditorView.lineWrapping,
       cm.placeholder('Type a statement, or drop a file to load it'),
       dialect,

@@ -1,9 +1,11 @@
 // A whole result as a CSV or JSON file. People open CSV in a spreadsheet, so by default no text can run as a formula.
 import {html} from './kit.js';
-import {Rows} from './query-rows.js';
+import {jsonOf, textOf} from './query-values.js';
 
 const formula = /^ *[=+\-@\t\r\n]/;
-const textual = /^(text|varchar|ascii)$/;
+
+/** @param {Column} column */
+const isText = ({type, sql_type: declared}) => /^(text|varchar|ascii)$/.test(type) && declared !== 'json';
 
 /**
  * @param {unknown} value
@@ -11,7 +13,7 @@ const textual = /^(text|varchar|ascii)$/;
  */
 function field(value, escape) {
   if (value === null || value === undefined) return '';
-  const text = typeof value === 'string' ? value : JSON.stringify(value);
+  const text = textOf(value);
   if (typeof value !== 'string' && !/[",;]/.test(text)) return text;
   return `"${escape && formula.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;
 }
@@ -22,6 +24,7 @@ function field(value, escape) {
  * @property {(columns: Column[]) => string} head
  * @property {(columns: Column[], row: Values, index: number) => string} row
  * @property {string} tail
+ * @property {(columns: Column[], row: Values) => number} [escapes] how many values of a row get an apostrophe
  */
 
 /**
@@ -32,8 +35,9 @@ export const csv = safe => ({
   extension: 'csv',
   // Without the byte order mark, Excel does not read the file as UTF-8.
   head: columns => `\ufeff${columns.map(({name}) => field(name, safe)).join(',')}\r\n`,
-  row: (columns, row) => `${columns.map(({type}, i) => field(row[i], safe && textual.test(type))).join(',')}\r\n`,
+  row: (columns, row) => `${columns.map((column, i) => field(row[i], safe && isText(column))).join(',')}\r\n`,
   tail: '',
+  escapes: (columns, row) => columns.filter((column, i) => safe && isText(column) && formula.test(textOf(row[i]))).length,
 });
 
 /** @type {Format} */
@@ -41,31 +45,31 @@ export const json = {
   extension: 'json',
   head: () => '[',
   row(columns, row, index) {
-    const members = columns.map(({name}, i) => `${JSON.stringify(name)}:${JSON.stringify(row[i])}`);
+    const members = columns.map(({name}, i) => `${JSON.stringify(name)}:${jsonOf(row[i])}`);
     return `${index ? ',' : ''}\n{${members.join(',')}}`;
   },
   tail: '\n]\n',
 };
 
 /**
- * Saves all rows as a file. If only some are loaded, the query runs again, and its pages go straight into the file.
- * @param {Rows} rows
+ * Saves all rows as a file. The rows that are not loaded yet come from the same run of the statement.
+ * @param {import('./query-rows.js').Rows} rows
  * @param {Format} format
  * @param {AbortSignal} signal
  * @param {(count: number) => void} onProgress
- * @returns {Promise<number>} the number of rows in the file
+ * @returns {Promise<{count: number, escaped: number}>} the rows in the file, and the values that got an apostrophe
  */
 export async function download(rows, format, signal, onProgress) {
-  const source = rows.complete ? rows : new Rows(rows.cql, rows.settings);
   const parts = [];
-  let count = 0;
-  do {
-    const page = source === rows ? rows.ordered() : await source.nextPage(signal);
-    parts.push(new Blob([page.map(row => format.row(source.columns, row, count++)).join('')]));
+  let count = 0,
+    escaped = 0;
+  for await (const page of rows.all(signal, () => onProgress(rows.loaded.length))) {
+    parts.push(new Blob([page.map(row => format.row(rows.columns, row, count++)).join('')]));
+    for (const row of page) escaped += format.escapes?.(rows.columns, row) ?? 0;
     onProgress(count);
-  } while (!source.complete);
-  const url = URL.createObjectURL(new Blob([format.head(source.columns), ...parts, format.tail]));
+  }
+  const url = URL.createObjectURL(new Blob([format.head(rows.columns), ...parts, format.tail]));
   html('a', {href: url, download: `rows.${format.extension}`}).click();
   URL.revokeObjectURL(url);
-  return count;
+  return {count, escaped};
 }

@@ -1,12 +1,17 @@
 // What the browser remembers: the draft, the settings and the history until the tab closes, and saved queries for good.
-// Text that may hold a password is never stored.
+// Each role has its own. A statement that may hold a password is never stored.
 import {html, note, problem} from './kit.js';
+import {currentRole} from './login.js';
+import {tokenize} from './query-text.js';
 
 const maxHistory = 100;
 const maxHistoryCharacters = 10_000;
 
 /** @param {string} text */
-const mayHoldPassword = text => /password/i.test(text);
+const mayHoldPassword = text => /\bpassword\b/i.test(text) && /['"$=:]/.test(text);
+
+/** @param {string} key */
+const ownKey = key => (currentRole() ? `${key} ${location.pathname} ${currentRole()}` : key);
 
 /**
  * Reads a stored value. The fallback is for a value that is missing or damaged, or a browser that blocks storage.
@@ -18,7 +23,7 @@ const mayHoldPassword = text => /password/i.test(text);
  */
 export function recall(storage, key, fallback) {
   try {
-    const value = JSON.parse(window[storage][key]);
+    const value = JSON.parse(window[storage][ownKey(key)]);
     return value?.constructor === Object(fallback).constructor ? value : fallback;
   } catch {
     return fallback;
@@ -32,14 +37,22 @@ export function recall(storage, key, fallback) {
  */
 export function keepForTab(key, value) {
   try {
-    sessionStorage[key] = JSON.stringify(value);
+    sessionStorage[ownKey(key)] = JSON.stringify(value);
   } catch (error) {
     console.warn(`The ${key} was not stored:`, error);
   }
 }
 
-/** @param {string} text */
-export const keepDraft = text => keepForTab('draft', mayHoldPassword(text) ? '' : text);
+/**
+ * Stores the editor's text, with a notice in place of each statement that may hold a password.
+ * @param {string} text
+ */
+export function keepDraft(text) {
+  const ends = mayHoldPassword(text) ? tokenize(text).flatMap(token => (token.text === ';' ? token.to : [])) : [];
+  const statements = [0, ...ends].map((from, i) => text.slice(from, ends[i]));
+  const notice = '\n-- A statement that may hold a password was not kept.\n';
+  keepForTab('draft', statements.map(statement => (mayHoldPassword(statement) ? notice : statement)).join(''));
+}
 
 /** @param {(statement: string) => void} open */
 export function historyList(open) {
@@ -90,7 +103,8 @@ export function savedList(current, open) {
     const all = read(),
       before = all.find(other => other.name === title);
     try {
-      localStorage.savedQueries = JSON.stringify([...all.filter(other => other !== before), ...(query ? [query] : [])]);
+      const kept = [...all.filter(other => other !== before), ...(query ? [query] : [])];
+      localStorage[ownKey('savedQueries')] = JSON.stringify(kept);
       const undo = before ? html('button', {onclick: () => store(title, before)}, 'Undo') : [];
       message.replaceChildren(
         html('p', {role: 'status'}, `${!query ? 'Deleted' : before ? 'Replaced' : 'Saved'} “${title}”. `, undo),
@@ -105,7 +119,7 @@ export function savedList(current, open) {
     const query = {...current(), name: name.value.trim()};
     if (!query.name || !query.text) message.replaceChildren(problem('Type a name, and put the cursor on a statement.'));
     else if (mayHoldPassword(query.text))
-      message.replaceChildren(problem('A query with the word PASSWORD is not saved, since it may hold one.'));
+      message.replaceChildren(problem('This query is not saved, since it may hold a password.'));
     else store(query.name, query);
   }
 

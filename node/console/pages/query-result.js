@@ -89,13 +89,16 @@ export function resultView(rows, exclusive, onLoaded) {
   /** @param {import('./query-export.js').Format} format */
   const save = format =>
     attempt(async signal => {
-      const count = await download(
-        rows,
-        format,
-        signal,
-        count => (progress.textContent = `Exporting… ${counted(count, 'row')}`),
-      );
-      return `Exported ${counted(count, 'row')}${rows.complete ? '' : ", from a new run of the query and in the query's order"}.`;
+      const wasComplete = rows.complete;
+      /** @param {number} count */
+      const onProgress = count => (progress.textContent = `Exporting… ${counted(count, 'row')}`);
+      const {count, escaped} = await download(rows, format, signal, onProgress).finally(() => {
+        if (wasComplete || !body.isConnected) return;
+        onLoaded();
+        update();
+      });
+      const formulas = escaped ? ` Escape formulas put an apostrophe before ${counted(escaped, 'value')}.` : '';
+      return `Exported ${counted(count, 'row')}${rows.order && !rows.complete ? ", in the query's order" : ''}.${formulas}`;
     });
 
   const names = Object.keys(makers);

@@ -1,36 +1,65 @@
 // Runs statements one after another, and shows the outcome of each. The first error stops a script.
 import {Refusal} from './http.js';
 import {html, note, problem} from './kit.js';
-import {confirmed, questionBefore, sqlQuestion} from './query-confirm.js';
+import {confirmed, questionBefore, sqlQuestion, unkeyedQuestion} from './query-confirm.js';
+import {keepForTab, recall} from './query-library.js';
 import {resultView} from './query-result.js';
 import {Rows} from './query-rows.js';
-import {codeTokens, nameOf, wordOf} from './query-text.js';
+import {changesRole, changesRows, codeTokens, nameOf, wordOf} from './query-text.js';
 import {settingsFor, TransactionGuard} from './query-transactions.js';
 import {counted} from './query-values.js';
 
 const shownCharacters = 200;
 const schemaChanges = new Set(['create', 'alter', 'drop', 'begin', 'start']);
+const readingVerbs = new Set('select with values table explain show list desc describe use set'.split(' '));
+const serverErrorCode = 0;
+const checkFirst = 'Check the data before you run it again.';
 
 /**
  * @typedef {object} Host what the runner requires of the page
  * @property {() => QuerySettings} settings
+ * @property {() => boolean} sqlEnabled
  * @property {(busy: boolean) => void} onBusy
  * @property {(change: Partial<QuerySettings>) => void} onChoose
  * @property {() => void} onSchemaChange
  * @property {(position: number) => void} moveTo
+ * @property {() => string} script the editor's text
  *
  * @typedef {{summary: () => string, draw: () => HTMLElement, failed?: boolean}} Outcome
  */
 
 /**
- * Returns the offset in a statement that an error names as "line 2:13", or 0.
- * @param {string} statement
+ * Moves an error's "line 2:13" from a statement into the script. A node counts characters, and the editor UTF-16 units.
+ * @param {string} message
+ * @param {string} statement as it was sent
+ * @param {string} before the script up to the statement
+ * @param {number} added the length of what the statement has in front, and the script does not
+ */
+function inScript(message, statement, before, added) {
+  const [place, line, column] = message.match(/^(?:statements\[\d+\]: )?line (\d+):(\d+) /) ?? [];
+  if (!place) return {message, position: before.length};
+  const lines = statement.split('\n').slice(0, Number(line));
+  lines.push([...(lines.pop() ?? '')].slice(0, Number(column)).join(''));
+  const passed = before + lines.join('\n').slice(added);
+  const all = passed.split('\n');
+  return {message: `line ${all.length}:${[...all[all.length - 1]].length} ${message.slice(place.length)}`, position: passed.length};
+}
+
+/**
+ * Reports whether an error leaves open if a statement has run. A conflict with this code is about an earlier attempt.
  * @param {unknown} error
  */
-function errorOffset(statement, error) {
-  const [, line = 1, column = 0] = (error instanceof Error && error.message.match(/^(?:statements\[\d+\]: )?line (\d+):(\d+) /)) || [];
-  const above = statement.split('\n').slice(0, Number(line) - 1);
-  return above.reduce((sum, text) => sum + text.length + 1, Number(column));
+const leavesOpen = error =>
+  !(error instanceof Refusal) || error.problem.status >= 500 || (error.problem.status === 409 && error.problem.code === serverErrorCode);
+
+/**
+ * Returns the number that a SQL write outside a database reports as its only value.
+ * @param {Rows} rows
+ */
+function changedCount({cql, columns, loaded}) {
+  const words = codeTokens(cql).map(wordOf);
+  const isCount = columns.length === 1 && columns[0].name === 'rows' && changesRows(cql) && !words.includes('rows');
+  return isCount && typeof loaded[0]?.[0] === 'number' ? loaded[0][0] : undefined;
 }
 
 /**
@@ -44,6 +73,10 @@ function settingOf(tokens) {
   return {language: /sql/i.test(tokens[tokens.length - 1].text) ? 'sql' : 'auto'};
 }
 
+/** Some browsers fail a page's requests while they leave it. The next page must still learn of an unanswered write. */
+let unloading = false;
+addEventListener('beforeunload', () => void (unloading = true));
+
 /** @type {Outcome} */
 const declined = {failed: true, summary: () => 'Not run.', draw: () => note('The statement has changed nothing.')};
 
@@ -51,19 +84,24 @@ export class Runner {
   #status = html(
     'p',
     {class: 'quiet', role: 'status'},
-    'Ctrl+Enter runs the statement at the cursor, or the selection. Ctrl+Space completes a word.',
+    'Ctrl+Enter runs the statement at the cursor, or the selection. Ctrl+Space lists completions, and Tab accepts one.',
   );
   #list = html('ol', {class: 'outcomes', 'aria-label': 'Outcomes', hidden: ''});
   #output = html('div');
   element = html('section', {class: 'results', 'aria-label': 'Result'}, this.#list, this.#status, this.#output);
   /** @type {AbortController | undefined} */
   #running;
+  /** The editor's text when the run began. */
+  #script = '';
   #guard = new TransactionGuard();
   #host;
 
   /** @param {Host} host */
   constructor(host) {
     this.#host = host;
+    if (!recall('sessionStorage', 'writing', false)) return;
+    this.#output.append(problem(`The page was reloaded during a write, which may have been applied. ${checkFirst}`));
+    keepForTab('writing', false);
   }
 
   cancel() {
@@ -89,6 +127,7 @@ export class Runner {
    */
   run(pieces, prefix = '') {
     return this.#exclusive(async signal => {
+      this.#script = this.#host.script();
       this.#output.replaceChildren();
       this.#list.replaceChildren();
       this.#list.hidden = pieces.length < 2;
@@ -120,11 +159,13 @@ export class Runner {
       const {failed, message} = held;
       return {failed, summary: () => (failed ? 'Not run.' : 'Done.'), draw: () => (failed ? problem(message) : note(message))};
     }
-    const settings = settingsFor(piece.text, this.#host.settings());
+    const settings = {...settingsFor(piece.text, this.#host.settings())};
+    if (wordOf(codeTokens(piece.text)[0]) === 'explain') prefix = '';
     const question = questionBefore(prefix + piece.text);
     if (!question) return this.#send(piece, prefix, settings, signal);
     if (!(await this.#ask(piece.text, question))) return declined;
-    return this.#send(piece, prefix, {...settings, language: 'sql'}, signal); // CQL would refuse it, and ask again
+    if (this.#host.sqlEnabled()) settings.language = 'sql'; // CQL would refuse it, and ask again
+    return this.#send(piece, prefix, settings, signal);
   }
 
   /**
@@ -144,31 +185,41 @@ export class Runner {
    * @param {string} prefix
    * @param {QuerySettings} settings
    * @param {AbortSignal} signal
+   * @param {boolean} [keyed] a node refuses an idempotency key beside a role's password
    * @returns {Promise<Outcome>}
    */
-  async #send(piece, prefix, settings, signal) {
+  async #send(piece, prefix, settings, signal, keyed = changesRows(prefix + piece.text) && !changesRole(piece.text)) {
     const tokens = codeTokens(piece.text);
     const change = settings.database ? undefined : settingOf(tokens);
-    if (wordOf(tokens[0]) === 'explain') prefix = '';
-    const rows = new Rows(prefix + piece.text, settings),
+    const rows = new Rows(prefix + piece.text, settings, keyed),
       begun = performance.now();
+    const writes = changesRows(rows.cql) || !readingVerbs.has(wordOf(codeTokens(rows.cql).find(wordOf)));
     try {
-      await rows.load(signal);
+      unloading = false; // a download also begins to leave the page
+      keepForTab('writing', writes);
+      await rows.load(signal).finally(() => unloading || keepForTab('writing', false));
     } catch (error) {
-      if (signal.aborted)
-        return {
-          failed: true,
-          summary: () => 'Cancelled. A write may still have been applied.',
-          draw: () => html('div'),
-        };
+      if (signal.aborted) {
+        const summary = writes ? `Cancelled. The write may have been applied. ${checkFirst}` : 'Cancelled.';
+        return {failed: true, summary: () => summary, draw: () => html('div')};
+      }
       if (error instanceof Refusal && error.problem.confirm_sql && settings.language !== 'sql') {
         if (!(await this.#ask(rows.cql, sqlQuestion))) return {...declined, draw: () => problem(error)};
-        return this.#send(piece, prefix, {...settings, language: 'sql'}, signal);
+        return this.#send(piece, prefix, {...settings, language: 'sql'}, signal, keyed);
       }
-      const onclick = () => this.#host.moveTo(piece.from + Math.max(0, errorOffset(rows.cql, error) - prefix.length));
-      const draw = () => html('div', {}, problem(error), html('button', {onclick}, 'Show in the editor'));
-      return {failed: true, summary: () => 'Failed.', draw};
+      if (error instanceof Refusal && error.message.startsWith('cannot record the Idempotency-Key')) {
+        if (!(await this.#ask(rows.cql, unkeyedQuestion))) return {...declined, draw: () => problem(error)};
+        return this.#send(piece, prefix, settings, signal, false);
+      }
+      const text = error instanceof Error ? error.message : String(error);
+      const {message, position} = inScript(text, rows.cql, this.#script.slice(0, piece.from), prefix.length);
+      const onclick = () => this.#host.moveTo(position);
+      const draw = () => html('div', {}, problem(message), html('button', {onclick}, 'Show in the editor'));
+      const open = writes && (leavesOpen(error) || rows.engine); // with an engine, the first page has arrived
+      return {failed: true, summary: () => (open ? `The write may have been applied. ${checkFirst}` : 'Failed.'), draw};
     }
+    const changed = changedCount(rows);
+    if (changed !== undefined) Object.assign(rows, {columns: [], tags: `${counted(changed, 'row')} changed`});
     const time = `${Math.round(performance.now() - begun).toLocaleString('en')} ms`,
       firstRows = rows.loaded.length;
     if (change) {

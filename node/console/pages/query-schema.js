@@ -78,6 +78,8 @@ export class SchemaTree {
   #problems = html('div');
   /** @type {Map<string, boolean>} what the user expanded or collapsed */
   #expanded = new Map();
+  #refreshes = 0;
+  #shown = 0;
   #host;
 
   /**
@@ -107,6 +109,7 @@ export class SchemaTree {
 
   /** Fetches all tables, and the views of the keyspaces and of the chosen database. */
   async refresh() {
+    const refresh = ++this.#refreshes;
     /** @type {HTMLElement[]} */
     const problems = [];
     /** @param {string} database */
@@ -122,11 +125,13 @@ export class SchemaTree {
       keyspaces.forEach(learn);
       const chosen = keyspaces.find(({database}) => database === this.#host.database())?.database;
       const views = this.sqlEnabled ? await Promise.all((chosen ? ['', chosen] : ['']).map(viewsOf)) : [];
+      if (refresh < this.#shown) return; // a later request has overtaken this one
+      this.#shown = refresh;
       const catalogs = catalogsOf(keyspaces, views.flat());
       const changed = JSON.stringify([...catalogs]) !== JSON.stringify([...this.catalogs]);
       this.catalogs = catalogs;
       if (changed || !keyspaces.length) this.#draw();
-      this.#host.onChange();
+      if (refresh === this.#refreshes) this.#host.onChange();
     } catch (error) {
       this.#draw();
       problems.push(outdated(error));

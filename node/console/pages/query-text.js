@@ -82,6 +82,23 @@ export const written = name =>
 /** @param {string} text */
 const wordsOf = text => codeTokens(text).map(wordOf).filter(Boolean).join(' ');
 
+/**
+ * Reports whether a text has an INSERT, UPDATE or DELETE, or changes a sequence. EXPLAIN alone runs nothing.
+ * @param {string} text
+ */
+export function changesRows(text) {
+  const words = wordsOf(text);
+  if (words.startsWith('explain')) return /\banaly[sz]e\b/.test(words) && changesRows(words.slice('explain'.length));
+  if (/^(alter|drop|grant|revoke|create)\b/.test(words)) return /^create table\b.* as (select|with)\b/.test(words);
+  return /\b(insert into|update\b.* set|delete\b.* from|nextval|setval)\b/.test(words);
+}
+
+/**
+ * Reports whether a text creates or alters a role.
+ * @param {string} text
+ */
+export const changesRole = text => /\b(create|alter) (role|user)\b/.test(wordsOf(text));
+
 /** The first and the last statement of each kind of block, as wordsOf writes them. The first kind that matches applies. */
 const blocks = /** @type {const} */ ([
   {kind: 'batch', first: /^begin (\w+ )?batch\b/, last: /\bapply batch$/},

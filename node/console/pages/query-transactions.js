@@ -1,10 +1,10 @@
 // Protects the statements of a transaction from running on their own. A transaction is one request, so a write between
 // BEGIN and ROLLBACK that was sent alone would be permanent.
 import {keepForTab, recall} from './query-library.js';
-import {blockOf, codeTokens, endsTransaction, wordOf} from './query-text.js';
+import {blockOf, changesRows, codeTokens, endsTransaction, wordOf} from './query-text.js';
 
 /** The database that has the keyspaces as its schemas. */
-const defaultDatabase = 'nodedb';
+export const defaultDatabase = 'nodedb';
 
 /**
  * Returns the settings for a statement. Only a request that names a database can be a SQL transaction.
@@ -45,7 +45,7 @@ export class TransactionGuard {
       const message = 'The unfinished transaction has ended. None of its writes were run.';
       return {message, failed: verb === 'commit' || verb === 'end'};
     }
-    if (verb === 'select' || (prefix === 'EXPLAIN ' && verb !== 'explain')) return undefined;
+    if ((verb === 'select' && !changesRows(text)) || (prefix === 'EXPLAIN ' && verb !== 'explain')) return undefined;
     if (inTransaction) return refuse('The selection is part of a transaction. Select all of it, from BEGIN to its end.');
     if (!this.#begun) return undefined;
     return refuse(

@@ -5,18 +5,54 @@ export const isNumeric = ({type}) => /^(tinyint|smallint|int|bigint|varint|count
 /** @param {Column} column */
 export const isTime = ({type}) => type === 'date' || type === 'timestamp';
 
-/**
- * Keeps the digits of integers that a double cannot hold, and the sign of -0. Decimals arrive as strings.
- * @type {Reviver}
- */
-export function exact(_, value, context) {
-  if (context && Object.is(value, -0)) return JSON.rawJSON('-0');
-  if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value;
-  return context ? JSON.rawJSON(context.source) : `about ${value}`;
+/** JSON that JavaScript would alter: a number with other digits than its double, or an object, whose keys it may reorder. */
+export class Exact {
+  /** @param {string} json */
+  constructor(json) {
+    this.json = json;
+  }
 }
 
+const jsonTokens = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:]+/g;
+
+/**
+ * Parses a response that has stored values. JSON.parse would round their numbers, and sort and merge their keys.
+ * @template T
+ * @param {string} text
+ * @param {(member: string) => number} depthOf how deep the stored values are in a member of the response; its own members are at 2
+ * @returns {T}
+ */
+export function parseExact(text, depthOf) {
+  const tokens = text.match(jsonTokens) ?? [];
+  let at = 0;
+  /** @type {(depth: number, storedAt: number) => unknown} */
+  function value(depth, storedAt) {
+    const first = at++, token = tokens[first];
+    if (token !== '{' && token !== '[') {
+      const parsed = JSON.parse(token); // it throws at the end of an incomplete text
+      return typeof parsed === 'number' && String(parsed) !== token ? new Exact(token) : parsed;
+    }
+    /** @type {[string, unknown][]} */
+    const entries = [];
+    while (tokens[at] !== '}' && tokens[at] !== ']') {
+      const key = token === '{' ? JSON.parse(tokens[at]) : '';
+      if (token === '{') at += 2;
+      entries.push([key, value(depth + 1, depth ? storedAt : depthOf(key))]);
+      if (tokens[at] === ',') at++;
+    }
+    at++;
+    if (token === '[') return entries.map(([, element]) => element);
+    return depth < storedAt ? Object.fromEntries(entries) : new Exact(tokens.slice(first, at).join(''));
+  }
+  return /** @type {T} */ (value(0, Infinity));
+}
+
+/** @type {(value: unknown) => string} */
+export const jsonOf = value =>
+  value instanceof Exact ? value.json : Array.isArray(value) ? `[${value.map(jsonOf)}]` : JSON.stringify(value);
+
 /** @param {unknown} value */
-export const textOf = value => (typeof value === 'string' ? value : JSON.stringify(value));
+export const textOf = value => (typeof value === 'string' ? value : jsonOf(value));
 
 /**
  * Returns the nearest double, or NaN. A date or timestamp becomes Unix seconds.

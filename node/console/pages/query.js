@@ -9,6 +9,7 @@ import {preferChart} from './query-result.js';
 import {Runner} from './query-run.js';
 import {SchemaTree} from './query-schema.js';
 import {readAsInDatabase, written} from './query-text.js';
+import {defaultDatabase} from './query-transactions.js';
 import {trendQuery} from './query-trend.js';
 import {stylesheet} from './stylesheet.js';
 import {escaped} from './text.js';
@@ -17,6 +18,7 @@ stylesheet('query.css');
 
 const firstStatement = 'SELECT cluster_name, data_center, rack FROM system.local';
 const previewRows = 100;
+const unlistedKeyspaces = /^(system(_|$)|pg_|information_schema$)/;
 const languages = [
   ['sql', 'SQL'],
   ['auto', 'CQL first'],
@@ -58,6 +60,8 @@ class QueryPage {
   /** @type {Runner} */
   #runner = new Runner({
     settings: () => this.#settings(),
+    sqlEnabled: () => this.schema.sqlEnabled,
+    script: () => this.editor.text(),
     onBusy: busy => this.#showBusy(busy),
     onChoose: change => this.#choose(change),
     onSchemaChange: () => this.schema.refresh(),
@@ -66,14 +70,11 @@ class QueryPage {
 
   #history = historyList(text => this.editor.add(text));
   #saved = savedList(
-    () => ({
-      text: this.editor
-        .chosen()
-        .map(piece => piece.text)
-        .join(';\n'),
-      database: this.#settings().database,
-      keyspace: this.#settings().keyspace,
-    }),
+    () => {
+      const pieces = this.editor.chosen();
+      const {database, keyspace} = this.#settings();
+      return {text: this.editor.text().slice(pieces[0]?.from, pieces.at(-1)?.to ?? 0), database, keyspace};
+    },
     ({text, keyspace, database = ''}) => {
       this.#enter(database);
       this.#choose({keyspace});
@@ -208,12 +209,24 @@ class QueryPage {
     this.#waitingLink = database !== null && !this.#cancel.disabled ? address : undefined;
     if (this.#waitingLink) return;
     if (database !== null) this.#choose({database, keyspace: keyspace ?? (database && 'public')});
-    this.editor.replace(address.get('cql') ?? '');
+    const statement = address.get('cql') ?? '';
+    if (['', firstStatement].includes(this.editor.text())) this.editor.replace(statement);
+    else if (statement) this.editor.add(statement); // the user's draft stays
     this.schema.refresh();
+  }
+
+  /** Leaves a database or keyspace that was dropped. A running script stays where it is. */
+  #leaveDropped() {
+    const {database = '', keyspace} = this.#chosen;
+    if (!this.#cancel.disabled || database === defaultDatabase) return;
+    if (database && !this.schema.catalogs.has(database)) return this.#choose({database: '', keyspace: ''});
+    if (!keyspace || unlistedKeyspaces.test(keyspace) || this.schema.catalog.keyspaces.includes(keyspace)) return;
+    if (database || !this.schema.catalogs.has(keyspace)) this.#choose({keyspace: database && 'public'});
   }
 
   /** Enters a cluster's only database, unless the user has chosen otherwise or there are keyspaces. */
   #followSchema() {
+    this.#leaveDropped();
     const databases = [...this.schema.catalogs.keys()];
     if (this.#chosen.database === undefined && databases.length === 1 && this.schema.sqlEnabled) this.#enter(databases[0]);
     this.#showSettings();
