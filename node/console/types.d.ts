@@ -19,6 +19,7 @@ interface RingNode {
   dc: string;
   rack: string;
   state: string;
+  release?: string;
   tokens: number;
   data_bytes: number;
   commit_log_bytes: number;
@@ -119,8 +120,15 @@ interface HistoryAnswer {
   events: HistoryEvent[];
 }
 
-interface Statement { statement: string; keyspace?: string; seconds: number }
-interface QueriesAnswer { queries: (Statement & {id: number; role?: string; client: string; progress?: {phase?: string; rows_done: number; percent?: number}})[] }
+interface Statement { statement: string; keyspace?: string; role?: string; seconds: number }
+interface StatementsAnswer {
+  statements: (Statement & Record<'calls' | 'errors' | 'running' | 'p99_seconds' | 'rows_read' | 'rows_returned', number> & {scans: boolean})[];
+  unheard: string[];
+}
+interface QueriesAnswer {
+  queries: (Statement & {id: number; node: string; client: string; progress?: {phase?: string; rows_done: number; percent?: number}})[];
+  unheard: string[];
+}
 interface JobsAnswer {
   jobs: {
     name: string; state: string; done: number; total: number; unit?: string; runs: number; failures: number;
@@ -140,6 +148,7 @@ interface LocksAnswer {
 interface SlowAnswer {
   slow_query_log_timeout: string;
   statements: (Statement & {times: number; most_seconds: number; last: string})[];
+  unheard: string[];
 }
 
 interface Column { name: string; type: string; sql_type?: string; declared_type?: string }

@@ -215,8 +215,10 @@ async function runParts(context, url, headers, all) {
   for (const part of all) {
     await page.goto('about:blank');
     await page.goto(`${url}#query`);
-    await part({...helpers(context), sql, value, applied})
-      .catch(error => failures.push(`${url} ${part.name}: ${error.message} ${context.errors.splice(0)}`));
+    await part({...helpers(context), sql, value, applied}).then(() => console.log(`  ok ${url} ${part.name}`), error => {
+      console.log(`  FAILED ${url} ${part.name}: ${error.message}`, context.errors.splice(0));
+      failures.push(part.name);
+    });
     await page.unrouteAll({behavior: 'ignoreErrors'});
   }
   await sql('DROP KEYSPACE once');

@@ -47,6 +47,8 @@ const state = m => m.disk_stalled
 /** @param {Member} m */
 const ownership = m => `${(100 * m.owns).toFixed(1)}%`;
 /** @param {Member} m */
+const release = m => m.release ?? 'unknown';
+/** @param {Member} m */
 const reportedData = m => m.unreported ? '–' : bytes(m.data_bytes);
 
 // load lists what a node stores, as far as it has reported that, and the hints that other nodes keep for it.
@@ -100,13 +102,13 @@ function nodeList(members, listAll) {
   const sorted = members.toSorted((a, b) => urgency(b) - urgency(a));
   const notable = sorted.filter(urgency);
   const rows = (listAll ? sorted : notable.slice(0, notableNodes)).map(m => [
-    nodeLink(m.address), state(m), `${m.dc}, ${m.rack}`, ownership(m), reportedData(m),
+    nodeLink(m.address), state(m), release(m), `${m.dc}, ${m.rack}`, ownership(m), reportedData(m),
     m.pending_hints.toLocaleString('en'),
   ]);
   const other = listAll ? link('nodes', {}, 'List only the nodes that need attention')
     : link('nodes', {all: 'true'}, `List all ${members.length} nodes`);
   return section(listAll ? 'All nodes' : `Nodes that need attention: ${notable.length} of ${members.length}`,
-    rows.length ? table('Nodes', ['Node', 'State', 'Rack', 'Ownership', 'Data', 'Pending hints'], rows) : [],
+    rows.length ? table('Nodes', ['Node', 'State', 'Release', 'Rack', 'Ownership', 'Data', 'Pending hints'], rows) : [],
     html('p', {}, other));
 }
 
@@ -121,6 +123,7 @@ function rackSummary(members) {
   });
   return html('div', {class: 'node'}, facts([
     ['Nodes up', `${members.filter(m => !gone(m)).length} of ${members.length}`],
+    ['Release', [...new Set(members.map(release))].join(', ')],
     ['Data', bytes(sizes.reduce((sum, size) => sum + size))],
     ['Largest node', bytes(Math.max(...sizes))],
   ]), html('div', {class: 'tiles'}, tiles));
@@ -185,7 +188,7 @@ async function exposures({exposures = []}) {
 const card = (m, i) => html('div', {class: gone(m) ? 'node gone' : 'node'},
   html('p', {}, svg('svg', {class: 'swatch', viewBox: '-1 -1 2 2', 'aria-hidden': true}, svg('circle', {r: 1, ...paint(m, i)})),
     nodeLink(m.address), state(m)),
-  facts([['Ownership', ownership(m)], ...load(m)]));
+  facts([['Release', release(m)], ['Ownership', ownership(m)], ...load(m)]));
 
 /** @type {(members: Member[], large: boolean) => SVGElement} */
 function ring(members, large) {
@@ -212,7 +215,7 @@ function status(address, {members}) {
   const m = members.find(m => m.address === address);
   if (!m) return note('This node is not a member of the cluster.');
   return facts([
-    ['State', state(m)], ['Datacenter', m.dc], ['Rack', m.rack], ['Ownership', `${ownership(m)}, ${m.tokens} tokens`],
+    ['State', state(m)], ['Release', release(m)], ['Datacenter', m.dc], ['Rack', m.rack], ['Ownership', `${ownership(m)}, ${m.tokens} tokens`],
     ...load(m), ['CQL address', m.cql_address ?? 'unknown'],
     ['HTTP address', m.http_address ?? 'unknown'], ['Host ID', m.host_id],
   ]);

@@ -17,11 +17,17 @@ export function tables() {
   return [counts.fill(live('Rows and sizes', 'v1/tables', 5, (/** @type {TablesAnswer} */ answer) => space(answer, counts)))];
 }
 
-export const activity = () => [
-  note('Running queries, waits for locks, slow statements, hot partitions and streaming are listed while there are any.'),
-  ...statements(), usage(), live('Hot partitions', 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
-  live('Repair', 'v1/repair', 5, repair), live('Background jobs on this node', 'v1/jobs', 2, jobs),
-];
+/** @param {URLSearchParams} parameters */
+export function activity(parameters) {
+  const all = parameters.has('all');
+  return [
+    html('p', {class: 'quiet'}, "The cluster's running queries, waits for locks, slow statements, hot partitions and streaming are listed while there are any. ",
+      link('activity', all ? {} : {all: 'true'}, `${all ? 'Hide' : 'Show'} idle jobs and internal tables`)),
+    ...statements(), usage(), live('Hot partitions', all ? 'v1/hot?internal=true' : 'v1/hot', 2, hot), live('Streaming', 'v1/ring', 1, streaming),
+    live('Repair', 'v1/repair', 5, (/** @type {RepairAnswer} */ answer) => repair(answer, all)),
+    live('Background jobs on this node', 'v1/jobs', 2, (/** @type {JobsAnswer} */ answer) => jobs(answer, all)),
+  ];
+}
 
 /**
  * @param {URLSearchParams} parameters
@@ -289,24 +295,23 @@ function streaming({nodes}) {
     [nodeLink(n.address), n.state, n.ranges_to_copy ? progress(n.address, n.ranges_copied, n.ranges_to_copy) : '–']));
 }
 
-/** @param {JobsAnswer} answer */
-function jobs(answer) {
+/**
+ * @param {JobsAnswer} answer
+ * @param {boolean} all whether idle and finished jobs are listed
+ */
+function jobs(answer, all) {
   /** @param {string} [time] */
   const when = time => time ? clock(time) : 'never';
   const order = ['failing', 'running', 'idle', 'finished'];
   answer.jobs.sort((a, b) => order.indexOf(a.state) - order.indexOf(b.state));
-  /** @type {(label: string, some: JobsAnswer['jobs']) => HTMLElement} */
-  const list = (label, some) => compactTable(label, ['Job', 'State', 'Progress', 'Runs', 'Failures', 'Last run', 'Last error'],
-    some.map(j => [
+  const shown = answer.jobs.filter(j => all || j.state === 'failing' || j.state === 'running');
+  if (!shown.length) return note('No job is running or failing.');
+  return compactTable('Background jobs', ['Job', 'State', 'Progress', 'Runs', 'Failures', 'Last run', 'Last error'],
+    shown.map(j => [
       html('span', {class: 'unbroken'}, j.name), j.state === 'failing' ? html('strong', {}, j.state) : j.state,
       j.unit ? [...progress(j.name, j.done, j.total), ` ${j.unit}`] : '–', number(j.runs), number(j.failures), when(j.last_run),
       j.last_error ? `${when(j.last_error_at)}: ${withNames(j.last_error)}` : '–',
     ]));
-  const active = answer.jobs.filter(j => j.state === 'failing' || j.state === 'running');
-  return [
-    active.length ? list('Running and failing jobs', active) : note('No job is running or failing.'),
-    disclosure(`All ${answer.jobs.length} jobs`, list('Background jobs', answer.jobs)),
-  ];
 }
 
 const shownObstacles = 10;
@@ -343,9 +348,13 @@ function repairNotes({anti_entropy_target, unheard}, ranges) {
   ];
 }
 
-/** @param {RepairAnswer} answer */
-async function repair(answer) {
-  const rows = [...await byOwner(answer.ranges ?? [])].map(([name, all]) => [ownerLink(name), ...repairCells(answer.now, all)]);
+/**
+ * @param {RepairAnswer} answer
+ * @param {boolean} all whether internal tables are listed
+ */
+async function repair(answer, all) {
+  const rows = [...await byOwner(answer.ranges ?? [])].filter(([name]) => name || all)
+    .map(([name, ranges]) => [ownerLink(name), ...repairCells(answer.now, ranges)]);
   return rows.length ? [table('Repair', ['Table', ...repairHeads], rows), ...repairNotes(answer, answer.ranges ?? [])] : [];
 }
 

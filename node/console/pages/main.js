@@ -8,6 +8,7 @@ import {tables, oneTable, activity} from './data.js';
 import {changes} from './changes.js';
 import {learnNames, lookUp, objectName, resolve} from './names.js';
 import {query} from './query.js';
+import {statistics} from './statements.js';
 import {escaped} from './text.js';
 
 // A page about one node or table is under a link of the navigation, and takes its title from a parameter.
@@ -19,6 +20,7 @@ const pages = new Map(Object.entries({
   '#tables': {draw: tables},
   '#table': {draw: oneTable, under: '#tables', titledBy: 'name'},
   '#changes': {draw: changes, under: '#tables', titledBy: 'name'},
+  '#statements': {draw: statistics},
   '#activity': {draw: activity},
   '#query': {draw: query},
 }));

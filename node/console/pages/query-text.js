@@ -85,6 +85,7 @@ const wordsOf = text => codeTokens(text).map(wordOf).filter(Boolean).join(' ');
 /**
  * Reports whether a text has an INSERT, UPDATE or DELETE, or changes a sequence. EXPLAIN alone runs nothing.
  * @param {string} text
+ * @returns {boolean}
  */
 export function changesRows(text) {
   const words = wordsOf(text);
