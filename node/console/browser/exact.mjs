@@ -90,6 +90,23 @@ async function theBrowsersRetryIsHarmless({page, hosts, run, applied}) {
   }
 }
 
+async function withoutAQuorumTheUserDecides({page, editor, result, button, idle, type, kill, start, errors}) {
+  await Promise.all([kill(1), kill(2)]);
+  try {
+    await page.getByText('2 of 3 nodes are down').waitFor();
+    await page.getByLabel('Consistency').selectOption('ONE');
+    await type('INSERT INTO once.few (p, id) VALUES (0, 1)');
+    await editor.press('Control+Enter');
+    await button('Run it anyway', page.getByRole('alertdialog')).click();
+    await idle();
+    assert.match(await result.textContent(), /^INSERT.*Done in/);
+    await page.getByLabel('Consistency').selectOption('LOCAL_QUORUM');
+    for (const error of errors.splice(0)) assert.match(error, /status of 503/);
+  } finally {
+    await Promise.all([start(1), start(2)]);
+  }
+}
+
 async function typingIsVerbatim({page, editor, type, script}) {
   await type('');
   await page.keyboard.type('SELECT count(*) n');
@@ -228,7 +245,7 @@ async function runParts(context, url, headers, all) {
 export default async function (context) {
   const {page, binary, dir, hosts, startSingle} = context;
   const home = `http://${hosts[0]}:8181/`;
-  const failures = await runParts(context, home, {}, [...parts, theBrowsersRetryIsHarmless]);
+  const failures = await runParts(context, home, {}, [...parts, theBrowsersRetryIsHarmless, withoutAQuorumTheUserDecides]);
 
   execFileSync(binary, ['cert', 'ca'], {cwd: dir});
   const key = `--ca-key=${dir}/certs/ca.key`;

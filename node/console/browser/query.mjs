@@ -169,12 +169,12 @@ async function results({page, result, button, run, column, download, execute, in
   await sort('distance');
   await see(/Only the first [\d,]+ rows are loaded and sorted/);
   await inspect('query-grid');
-  assert.equal(JSON.parse(await download('Export JSON')).length, total);
   await button('Load all rows').click();
   await result.getByText(/Only the first/).waitFor({state: 'detached', timeout: 120_000});
   await page.getByRole('grid').press('End');
   assert.equal((await column(0)).at(-1), String(total));
   assert((await column(0)).length < 100);
+  assert.equal(JSON.parse(await download('Export JSON')).length, total);
 }
 
 async function charts({page, result, button, idle, type, run, chart, inspect, see}) {

@@ -34,7 +34,7 @@ export const progress = (label, value, max) => [html('progress', {value, max, 'a
 const unbrokenCharacters = 16;
 
 // A column of quantities is aligned to the right.
-const quantity = /^(≥ )?[\d,.]+(%| (B|[KMGT]iB|[µm]?s|min|h|d))?$/;
+const quantity = /^(≥ )?[\d,]+(\.\d+)?(%| (B|[KMGT]iB|[µm]?s|min|h|d))?$/;
 
 /** @param {Children} content */
 function tableCell(content) {

@@ -13,9 +13,9 @@ export function statistics(parameters) {
   const choices = Object.entries(orders).map(([order, name]) =>
     Object.assign(link('statements', {sort: order}, name), {ariaCurrent: order === sort ? 'true' : null}));
   return [
-    ...runningQueries(),
     html('nav', {class: 'orders', 'aria-label': 'Order'}, html('span', {class: 'quiet'}, 'Sort by'), choices),
     live('Statements of all nodes', `v1/statements?sort=${sort}&top=${shownStatements}`, 3, costs),
+    ...runningQueries(), // they come and go, so above the statistics they would move them
   ];
 }
 
