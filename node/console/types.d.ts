@@ -20,6 +20,7 @@ interface RingNode {
   rack: string;
   state: string;
   release?: string;
+  emptied?: boolean;
   tokens: number;
   data_bytes: number;
   commit_log_bytes: number;

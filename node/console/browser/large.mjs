@@ -31,5 +31,8 @@ export default async function ({page, see, open, inspect}) {
   assert.equal(await rows.count(), 100);
   await page.evaluate("location.hash = '#cluster'");
   await see('has 99 more findings');
+  await edit('ring', answer => ({...answer, nodes: [...answer.nodes, {...hundred({})[17], emptied: true}]}));
+  await page.locator('.banner').getByText('10.0.0.18 has lost its data').click();
+  await see('Restart it with --replace 10.0.0.18');
   await page.unrouteAll({behavior: 'wait'});
 }

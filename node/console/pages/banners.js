@@ -20,11 +20,15 @@ const banner = (severity, headline, consequence, details) => html('details', {cl
 const sentence = f => withNames(`${f.subject} ${f.problem}.`);
 
 /** @param {RingNode} node */
-const troubleOf = node => node.state === 'down' ? 'down' : node.state === 'removing' ? ''
+const troubleOf = node => node.emptied ? 'emptied' : node.state === 'down' ? 'down' : node.state === 'removing' ? ''
   : node.disk_stalled ? 'stalled' : node.unreported ? 'silent' : '';
 
 /** @type {Record<string, {one: string, many: string, advice: string}>} the most urgent first */
 const troubles = {
+  emptied: {
+    one: 'has lost its data', many: 'have lost their data',
+    advice: "A node with an empty data directory waits at this address. Restart it with --replace ADDRESS, or with the node's own data.",
+  },
   down: {
     one: 'is down', many: 'are down',
     advice: 'Start the node, and it catches up by itself. If it is permanently lost, start a new node with --replace ADDRESS, ' +

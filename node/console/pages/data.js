@@ -310,7 +310,7 @@ function jobs(answer, all) {
     shown.map(j => [
       html('span', {class: 'unbroken'}, j.name), j.state === 'failing' ? html('strong', {}, j.state) : j.state,
       j.unit ? [...progress(j.name, j.done, j.total), ` ${j.unit}`] : '–', number(j.runs), number(j.failures), when(j.last_run),
-      j.last_error ? `${when(j.last_error_at)}: ${withNames(j.last_error)}` : '–',
+      j.last_error && j.state === 'failing' ? `${when(j.last_error_at)}: ${withNames(j.last_error)}` : '–',
     ]));
 }
 
