@@ -7,7 +7,7 @@ type Drawn = Node | Node[] | Promise<Node | Node[]>;
 type Attributes = Record<string, string | number | boolean | (() => unknown)>;
 
 // The members of the routes' answers that the pages read. openapi.json has all of them.
-interface Problem { status: number; detail: string; confirm_sql?: boolean }
+interface Problem { status: number; detail: string; code?: number; confirm_sql?: boolean }
 
 interface SpansAnswer {
   ordered?: {table: string; spans: {after: string; from: string; replicas: string[]; moving_to?: string[]}[]}[];
@@ -19,6 +19,8 @@ interface RingNode {
   dc: string;
   rack: string;
   state: string;
+  release?: string;
+  emptied?: boolean;
   tokens: number;
   data_bytes: number;
   commit_log_bytes: number;
@@ -119,8 +121,15 @@ interface HistoryAnswer {
   events: HistoryEvent[];
 }
 
-interface Statement { statement: string; keyspace?: string; seconds: number }
-interface QueriesAnswer { queries: (Statement & {id: number; role?: string; client: string; progress?: {phase?: string; rows_done: number; percent?: number}})[] }
+interface Statement { statement: string; keyspace?: string; role?: string; seconds: number }
+interface StatementsAnswer {
+  statements: (Statement & Record<'calls' | 'errors' | 'running' | 'p99_seconds' | 'rows_read' | 'rows_returned', number> & {scans: boolean})[];
+  unheard: string[];
+}
+interface QueriesAnswer {
+  queries: (Statement & {id: number; node: string; client: string; progress?: {phase?: string; rows_done: number; percent?: number}})[];
+  unheard: string[];
+}
 interface JobsAnswer {
   jobs: {
     name: string; state: string; done: number; total: number; unit?: string; runs: number; failures: number;
@@ -140,6 +149,7 @@ interface LocksAnswer {
 interface SlowAnswer {
   slow_query_log_timeout: string;
   statements: (Statement & {times: number; most_seconds: number; last: string})[];
+  unheard: string[];
 }
 
 interface Column { name: string; type: string; sql_type?: string; declared_type?: string }
@@ -155,7 +165,3 @@ interface ChangeLine {
   position?: string;
   error?: Problem;
 }
-
-// JSON source text access, which TypeScript's own declarations lack.
-type Reviver = (key: string, value: unknown, context?: {source: string}) => unknown;
-interface JSON { rawJSON(text: string): object }

@@ -8,6 +8,7 @@ import {tables, oneTable, activity} from './data.js';
 import {changes} from './changes.js';
 import {learnNames, lookUp, objectName, resolve} from './names.js';
 import {query} from './query.js';
+import {statistics} from './statements.js';
 import {escaped} from './text.js';
 
 // A page about one node or table is under a link of the navigation, and takes its title from a parameter.
@@ -19,6 +20,7 @@ const pages = new Map(Object.entries({
   '#tables': {draw: tables},
   '#table': {draw: oneTable, under: '#tables', titledBy: 'name'},
   '#changes': {draw: changes, under: '#tables', titledBy: 'name'},
+  '#statements': {draw: statistics},
   '#activity': {draw: activity},
   '#query': {draw: query},
 }));
@@ -53,6 +55,21 @@ async function show(navigation) {
   }
 }
 
+/**
+ * Lets a button act once for a double click, and a held Enter key run a statement once. Headings sort again at each click.
+ * @param {MouseEvent | KeyboardEvent} event
+ */
+function dropRepeat(event) {
+  const onButton = event.target instanceof Element && event.target.closest('button:not(th button)');
+  const repeats = event instanceof KeyboardEvent
+    ? event.repeat && event.key === 'Enter' && (onButton || event.ctrlKey || event.metaKey) : onButton && event.detail > 1;
+  if (!repeats) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+addEventListener('click', dropRepeat, {capture: true});
+addEventListener('keydown', dropRepeat, {capture: true});
 await checkLogin();
 watchCluster();
 addEventListener('hashchange', show);
