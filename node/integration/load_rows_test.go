@@ -114,7 +114,7 @@ func TestResumeRefusesWhatItCannotComplete(t *testing.T) {
 func TestAFolderLoads(t *testing.T) {
 	db, folder := startLoadNode(t), t.TempDir()
 	db.load(t, "ks.t", folder, "create", "has no files")
-	for _, name := range strings.Fields("_SUCCESS .DS_Store ~$a.xlsx a.csv~ c.rejects c.rejects.errors c.rejects.conventions b.resume") {
+	for _, name := range strings.Fields("_SUCCESS .DS_Store ~$a.xlsx a.csv~ c.rejects c.rejects.errors b.resume") {
 		writeLoadFile(t, filepath.Join(folder, name), "no,rows\n1,2\n")
 	}
 	writeLoadFile(t, filepath.Join(folder, "a.csv"), "id,n\n1,1\n2,2\n")

@@ -74,17 +74,33 @@ func TestWorkbook(t *testing.T) {
 		rows, _, err := load(in, people, o, Given{})
 		return rows, err
 	}
-	if rows, err := read(map[string][][]any{"People": table, "Read me": {{"id", "is a number"}}}, Options{}); err != nil || !slices.Equal(rows, want) {
+	notes := [][]any{{"The id is a number."}}
+	if rows, err := read(map[string][][]any{"People": table, "Read me": notes}, Options{}); err != nil || !slices.Equal(rows, want) {
 		t.Errorf("%q, %v; want %q", rows, err, want)
 	}
-	if _, err := read(map[string][][]any{"A": table, "B": table}, Options{}); !errors.Is(err, ErrDoubt) || !strings.Contains(err.Error(), "--sheet") {
-		t.Errorf("two sheets alike: %v", err)
+	for _, other := range [][][]any{table, {{"ID", "Name"}, {3, "Cy"}}, {{3, "Cy"}}, {{"Name"}, {"Cy"}}} {
+		_, err := read(map[string][][]any{"A": table, "B": other}, Options{})
+		if !errors.Is(err, ErrDoubt) || !strings.Contains(err.Error(), "--sheet") {
+			t.Errorf("a second sheet with %v: %v", other, err)
+		}
 	}
 	if rows, err := read(map[string][][]any{"A": table, "B": table[:4]}, Options{Sheet: "B"}); err != nil || len(rows) != 1 {
 		t.Errorf("the second: %q, %v", rows, err)
 	}
 	if _, err := read(map[string][][]any{"A": table}, Options{Sheet: "C"}); !errors.Is(err, ErrOption) {
 		t.Errorf("no such sheet: %v", err)
+	}
+}
+
+func TestCellOfSpacesIsNoHeader(t *testing.T) {
+	in, err := OpenReader("x.xlsx", workbook(t, map[string][][]any{"A": {{"Report"}, {"  "}, {"a", "b"}, {1, 2}, {3, 4}}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	f, err := Open(in, Options{})
+	if err != nil || !slices.Equal(f.Names, []string{"a", "b"}) {
+		t.Fatalf("got %+v, %v", f, err)
 	}
 }
 

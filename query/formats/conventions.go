@@ -78,7 +78,7 @@ func (f *File) openRejects() bool {
 		if !ok || len(rest) > 0 && rest[0] != '\n' && rest[0] != '\r' {
 			return false
 		}
-		f.header = &shape{Record: &Record{Line: 1, Raw: c.Header}}
+		f.header = &shape{Record: &Record{Line: f.lines + 1, Raw: c.Header}}
 		f.skip = f.header.lastLine()
 	}
 	f.end, f.dialect, f.o.Escape, f.Header, f.Names = '\n', c.Dialect, c.Dialect.Escape, c.Header, c.Names

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -11,9 +12,7 @@ type orderEvidence struct {
 	misfits [3]examples // those of them that each of the orders cannot read
 	open    examples    // those that are different days in different orders
 	dotted  int         // the open ones that have dots
-
-	short    examples    // dates with a year of two digits
-	disputed [3]examples // those of them whose year is disputed, in each of the orders
+	short   examples    // dates with a year of two digits
 }
 
 // fits returns the orders in which a date is a day of the calendar, and whether it is the same day in all of them.
@@ -40,8 +39,6 @@ func (o *orderEvidence) add(m *moment, e Example) {
 	for i, order := range orders {
 		if !slices.Contains(fits, order) {
 			o.misfits[i].add(e)
-		} else if day, _ := m.in(order, 0); m.short && isDisputed(day) {
-			o.disputed[i].add(e)
 		}
 	}
 	if m.order == "" {
@@ -78,15 +75,6 @@ func (o *orderEvidence) decide() (order Order, assumed bool, doubt string) {
 		"--dates ymd to choose", &o.open)
 }
 
-// centuryDoubt returns the question about the years of two digits that are disputed in an order, or "".
-func (o *orderEvidence) centuryDoubt(order Order) string {
-	at := max(0, slices.Index(orders, order))
-	if o.disputed[at].n == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s may be in either century: %s", &o.disputed[at], centuryAdvice(orders[at]))
-}
-
 func centuryAdvice(order Order) string {
-	return fmt.Sprintf("pass --dates %s-1930 for the years 1930 to 2029, or --dates %[1]s-2000 for 2000 to 2099", order)
+	return fmt.Sprintf("pass --dates %s-1930 for the years 1930 to 2029, or --dates %[1]s-2000 for 2000 to 2099", cmp.Or(order, DMY))
 }

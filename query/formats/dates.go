@@ -222,14 +222,8 @@ func (m *moment) parseZone(s string) bool {
 	return false
 }
 
-// Spreadsheets read a year of two digits as one from 1930 on, and POSIX as one from 1969 on.
-const spreadsheetYear, posixYear = 1930, 1969
-
-// isDisputed reports whether programs disagree about the century of a day whose year had two digits.
-func isDisputed(day time.Time) bool { return day.Year() < posixYear }
-
 // in gives the day in an order; ok is false where there is no such day. A year of two digits is one of the hundred from
-// fromYear on, which is spreadsheetYear by default.
+// fromYear on. If that is 0, the day serves only to compare orders.
 func (m *moment) in(order Order, fromYear int) (day time.Time, ok bool) {
 	if m.order != "" {
 		order = m.order
@@ -252,7 +246,7 @@ func (m *moment) in(order Order, fromYear int) (day time.Time, ok bool) {
 		if y > 99 {
 			return day, false
 		}
-		fromYear = cmp.Or(fromYear, spreadsheetYear)
+		fromYear = cmp.Or(fromYear, 2000)
 		y = fromYear + (y+100-fromYear%100)%100
 	}
 	day = time.Date(y, time.Month(mo), d, 0, 0, 0, 0, time.UTC)

@@ -80,8 +80,8 @@ func (s *Study) spelling(f *File, c *evidence, file marks) (p Spelling, doubt st
 		if p.Count == "" && doubt == "" {
 			p.Count, doubt = c.counts.decide()
 		}
-		if p.FromYear == 0 && doubt == "" {
-			doubt = c.order.centuryDoubt(p.Order)
+		if p.FromYear == 0 && doubt == "" && c.order.short.n > 0 {
+			doubt = fmt.Sprintf("%s may be in either century: %s", &c.order.short, centuryAdvice(p.Order))
 		}
 	}
 	return p, doubt
@@ -94,10 +94,6 @@ func (c *evidence) note(f *File, r *Reading) {
 	}
 	if c.nulls.n > 0 && r.null == nil && !f.quotesTexts && !f.isSheet() {
 		f.note("%s: %s is kept as text; --null %s reads it as null", c.Name, c.nulls.first[0], c.nulls.first[0].Text)
-	}
-	if c.order.short.n > 0 && r.FromYear == 0 {
-		f.note("%s: years of two digits are read as 1969 to 2029; pass an order with another first year, such as "+
-			"--dates dmy-1900, to override this", c.Name)
 	}
 	if r.Count == "" || r.Count == c.given.Count || r.Count == Digits || r.Count == Raw || c.counts.all.n == 0 {
 		return

@@ -102,6 +102,10 @@ func (f *File) openSample() (err error) {
 		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
 	f.sample = bytes.TrimPrefix(f.sample, []byte(utf8Mark))
+	if bytes.HasPrefix(bytes.TrimPrefix(f.sample, []byte{'"'}), []byte(OriginMark)) {
+		return fmt.Errorf("%w: these rejects have been compressed or converted: save them as plain UTF-8, "+
+			"with their first line as it was", ErrInput)
+	}
 	if f.o.Encoding == "" && bytes.IndexByte(f.sample[:min(len(f.sample), 2)], 0) >= 0 {
 		return fmt.Errorf("%w: line 1 has zero bytes, as UTF-16 without a byte order mark has: %w", ErrInput, errEncoding)
 	}

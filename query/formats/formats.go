@@ -86,6 +86,8 @@ type File struct {
 	Header string   // the header's line as it is, or ""
 	Notes  []string // what is told to people: what was understood that clean files don't need
 
+	HeaderDoubt error // the question to ask unless something else shows that Header has names, or nil
+
 	input   *Input
 	o       *Options
 	dialect Dialect
@@ -139,6 +141,9 @@ func openFile(in *Input, o Options, held *reserved) (*File, error) {
 		o.Context = context.Background()
 	}
 	f := &File{input: in, o: &o, held: held}
+	if in.Origin != "" {
+		f.lines = 1
+	}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("%s: %w", in.Name, err)
 	}

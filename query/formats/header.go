@@ -52,12 +52,21 @@ func (f *File) findHeader() error {
 	if len(rows) > 1 && f.o.HeaderLine == 0 && !f.unloaded && hasUnits(rows[0], rows[1]) {
 		f.unitsLine = rows[0].Line
 	}
+	if f.o.Header == HeaderAuto && f.o.HeaderLine == 0 && !f.unloaded && len(rows) > 0 && couldBeData(header, rows) {
+		f.HeaderDoubt = headerDoubt(header, nil)
+	}
 	f.quotesTexts = f.sheet == nil && !slices.Contains(header.Quoted, false) && quotesTexts(rows)
 	if err := f.findEnd(header); err != nil {
 		return err
 	}
 	f.allowShortRows()
 	return nil
+}
+
+// couldBeData reports whether a header has only words, and none of them above a value.
+func couldBeData(header *shape, rows []*shape) bool {
+	labels := func(row *shape) bool { return header.wordsAbove(row) > 0 }
+	return header.fits(rows) && !slices.ContainsFunc(header.kinds, kind.isValue) && !slices.ContainsFunc(rows, labels)
 }
 
 // countNames counts the fields of the header, and those at its end that have no name.
@@ -114,7 +123,8 @@ func (f *File) topRows() (top []*shape) {
 		if err != nil {
 			break
 		}
-		if rec.Line >= f.o.HeaderLine && (rec.Bad != "" || !blank(rec)) {
+		spaces := f.sheet != nil && !f.unloaded && strings.TrimSpace(strings.Join(rec.Fields, "")) == ""
+		if rec.Line >= f.o.HeaderLine && (rec.Bad != "" || !blank(rec) && !spaces) {
 			top = append(top, shapeOf(rec))
 		}
 	}

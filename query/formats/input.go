@@ -27,11 +27,16 @@ const MaxWindow = 128 << 20
 // readBytes is the size of one read of an input.
 var readBytes = sizes.Vary("formats.readBytes", 64<<10, 64)
 
+// OriginMark begins the first line of a file of rejected rows. The rest of that line has at most maxOrigin bytes.
+const OriginMark, maxOrigin = "# nodedb load reads these rejects by this line: ", 16 << 20
+
 // Input is where bytes come from, decompressed.
 type Input struct {
 	Name string
 	Size int64        // bytes as stored; 0 when unknown
 	Read atomic.Int64 // of them
+
+	Origin string // what follows OriginMark in the first line, which is then no part of the text
 
 	r      io.Reader
 	path   string      // of a file that can be read again, or ""
@@ -135,8 +140,26 @@ func (in *Input) decompress(r io.Reader) error {
 			"save the file as .xlsx or CSV")
 	case string(magic) == "%PDF":
 		return errors.New("PDF files are not supported: export the table as CSV or .xlsx")
+	case string(magic) == OriginMark[:4], string(magic) == utf8Mark+OriginMark[:1]:
+		return in.readOrigin(buffered)
 	}
 	return nil
+}
+
+// readOrigin takes the first line off the input if it has OriginMark. A spreadsheet may have added delimiters to it.
+func (in *Input) readOrigin(r *bufio.Reader) error {
+	line := bufio.NewReader(io.LimitReader(r, maxOrigin))
+	text, err := line.ReadString('\n')
+	in.r = io.MultiReader(line, r)
+	if origin, ok := strings.CutPrefix(strings.TrimPrefix(text, utf8Mark), OriginMark); ok {
+		in.Origin = strings.TrimRight(origin, ",;\t \r\n")
+	} else {
+		in.r = io.MultiReader(strings.NewReader(text), in.r)
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
 }
 
 // unzip opens the one file in a zip. Its directory is at the end, so what comes by a pipe is kept in a temporary file.

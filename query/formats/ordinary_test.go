@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -96,6 +97,21 @@ func TestTwoDigitYears(t *testing.T) {
 		g := guesses([]string{"day"}, nil, Given{Dates: c.dates})[0]
 		if g.Value(c.text, false); g.Type(0).String() != c.want {
 			t.Errorf("%s with %v is %s, want %s", c.text, c.dates, g.Type(0), c.want)
+		}
+	}
+}
+
+func TestTheCenturyIsNeverGuessed(t *testing.T) {
+	for _, born := range []string{"31.12.25", "12/31/25", "31-DEC-25"} {
+		file, order := "id,born\n1,"+born+"\n", map[bool]string{true: "mdy", false: "dmy"}[born[0] == '1']
+		for _, dates := range []map[string]string{nil, {"": order}} {
+			if rows, _, err := loadText(t, file, people, Options{}, Given{Dates: dates}); !errors.Is(err, ErrDoubt) {
+				t.Errorf("%s with %v: got %q, %v", born, dates, rows, err)
+			}
+		}
+		rows, _, err := loadText(t, file, people, Options{}, Given{Dates: map[string]string{"": order + "-1900"}})
+		if err != nil || !strings.Contains(rows[0], "1925-12-31") {
+			t.Errorf("%s: got %q, %v", born, rows, err)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (r *Reading) date(text string) ([]byte, error) {
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%q is not a date%s: there is no such day", text, inOrder(order, m.order))
-	case m.short && r.FromYear == 0 && isDisputed(day):
+	case m.short && r.FromYear == 0:
 		return nil, fmt.Errorf("%q may be in either century: %s", text, centuryAdvice(cmp.Or(m.order, order)))
 	case r.Type.Kind == types.Date: // The day is the same in its own zone.
 		m.zone = 0

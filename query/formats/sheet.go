@@ -44,7 +44,7 @@ func (f *File) openSheet() error {
 	return nil
 }
 
-// chooseSheet chooses the sheet by its name, or by the names of columns that it has.
+// chooseSheet returns the sheet that the options name, or else the only visible one that may be a table.
 func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
 	var visible, best []xlsx.Sheet
 	for _, s := range book.Sheets {
@@ -58,16 +58,16 @@ func (f *File) chooseSheet(book *xlsx.Book) (none xlsx.Sheet, err error) {
 	if f.o.Sheet != "" {
 		return none, fmt.Errorf("%w: there is no sheet %q; the sheets are %s", ErrOption, f.o.Sheet, sheetNames(visible))
 	}
-	most := -1
+	most := 0
 	for _, s := range visible {
-		named, filled, err := f.lookAtSheet(book, s)
+		content, err := f.lookAtSheet(book, s)
 		if err != nil {
 			return none, fmt.Errorf("%w: sheet %s: %w", ErrInput, clip(s.Name), err)
 		}
-		if filled && named > most {
-			most, best = named, nil
+		if content > most {
+			most, best = content, nil
 		}
-		if filled && named == most {
+		if content == most && content != emptySheet {
 			best = append(best, s)
 		}
 	}
@@ -92,31 +92,33 @@ func sheetNames(sheets []xlsx.Sheet) string {
 	return strings.Join(names, ", ")
 }
 
-// lookAtSheet gives how many names of columns a row at the top of a sheet has, and whether there is anything.
-func (f *File) lookAtSheet(book *xlsx.Book, s xlsx.Sheet) (named int, filled bool, err error) {
+// What a sheet has. Notes are lines of one text each, of which none names a column of the table.
+const emptySheet, notesSheet, tableSheet = 0, 1, 2
+
+// lookAtSheet returns what a sheet has.
+func (f *File) lookAtSheet(book *xlsx.Book, s xlsx.Sheet) (content int, err error) {
 	rows, err := book.Rows(s)
 	if err != nil {
-		return 0, false, err
+		return 0, err
 	}
 	defer rows.Close()
-	for n := 0; n < headerRows; {
+	for {
 		cells, _, err := rows.Next()
 		if err == io.EOF {
-			break
+			return content, nil
 		} else if err != nil {
-			return 0, false, err
+			return 0, err
 		}
-		if !slices.ContainsFunc(cells, hasValue) {
+		at := slices.IndexFunc(cells, hasValue)
+		if at < 0 {
 			continue
 		}
-		texts := make([]string, len(cells))
-		for i, c := range cells {
-			texts[i] = c.Text
+		content = notesSheet
+		isText := cells[at].Kind == xlsx.Text && !slices.ContainsFunc(cells[at+1:], hasValue)
+		if !isText || f.o.Known == nil || f.named([]string{cells[at].Text}) > 0 {
+			return tableSheet, nil
 		}
-		named, filled = max(named, f.named(texts)), true
-		n++
 	}
-	return named, filled, nil
 }
 
 func hasValue(c xlsx.Cell) bool { return c.Text != "" }

@@ -245,6 +245,9 @@ func (g *Guess) JSON(raw json.RawMessage) {
 			return
 		}
 		g.might &= aDate | aClock | aUUID
+		if text == "" { // JSON has null, so this is a text.
+			g.might = 0
+		}
 		g.Value(text, true)
 		return
 	case 't', 'f':

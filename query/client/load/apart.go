@@ -123,6 +123,9 @@ func (l *loader) openApart(ctx context.Context, times bool) (*apart, error) {
 		a.writer = cells.NewWriter(a.table)
 		a.reader, err = cells.NewReader(ctx, a.s, a.table)
 	}
+	if err == nil && l.since != 0 { // A later line may have had only nulls.
+		err = a.reader.ReadMarkers(ctx)
+	}
 	if a.ttl = int64(l.o.TTL); err == nil && a.ttl == 0 {
 		a.ttl, err = a.table.DefaultTTL(ctx, a.s)
 	}

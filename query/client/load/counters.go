@@ -22,17 +22,33 @@ const countersNote = "the counters are set to the file's values, and not increme
 const incrementTimeout = 5 * time.Second
 
 // checkCounters refuses the loads that can't set a table's counters.
-func (l *loader) checkCounters(ctx context.Context) error {
+func (l *loader) checkCounters(ctx context.Context, conn Conn) error {
 	switch {
 	case !l.counters:
 	case l.o.lent:
 		return fmt.Errorf("%w %s: counters can be loaded only with the nodedb load command", ErrTable, l.name)
 	case l.o.TTL > 0:
 		return fmt.Errorf("%w: counters cannot have a TTL", ErrOptions)
-	case l.o.Resume && l.journal == nil:
-		return clock.Sleep(ctx, cmp.Or(l.o.Linger, incrementTimeout))
+	case l.o.Resume:
+		l.o.Consistency = allReplicas // A single replica may have an increment that was not acknowledged.
+		if l.journal == nil {
+			return l.awaitIncrements(ctx, conn)
+		}
 	}
 	return nil
+}
+
+// awaitIncrements waits until the increments of a stopped load are applied. A node that hangs or is down may hold some.
+func (l *loader) awaitIncrements(ctx context.Context, conn Conn) error {
+	for _, addr := range session.Peers(ctx, conn, withPort(l.o.Hosts[0])) {
+		peer, err := l.o.Dial(ctx, addr, l.o.Connect)
+		if err != nil {
+			return fmt.Errorf("%w %s: the node %s does not answer, and may still apply increments of the stopped load: "+
+				"resume when all nodes are up: %w", ErrTable, l.name, addr, err)
+		}
+		_ = peer.Close() // The handshake has shown that the node runs.
+	}
+	return clock.Sleep(ctx, cmp.Or(l.o.Linger, incrementTimeout))
 }
 
 // setCounters never repeats an increment whose outcome is unknown, because that increment may still arrive.

@@ -52,6 +52,9 @@ func (l *loader) design(ctx context.Context, conn Conn, f *formats.File) (*desig
 	if len(survey.Columns) == 0 {
 		return nil, fmt.Errorf("%w: the file has no rows from which to infer a table", ErrInput)
 	}
+	if f.HeaderDoubt != nil && len(l.o.Key) == 0 { // A key names a column of the header.
+		return nil, explain(f.HeaderDoubt)
+	}
 	d := &design{types: map[string]*types.Type{}, next: survey.Rows + survey.Ignored + 1}
 	var names []string
 	if d.in, err = l.keyspaceKind(ctx, conn); err != nil {

@@ -104,7 +104,7 @@ func isRegular(file string) bool {
 }
 
 // noData matches what loads, editors, file managers and Spark leave beside the files of a folder.
-var noData = regexp.MustCompile(`^(\.|~\$|_[^.]*$|(?i:thumbs\.db|desktop\.ini)$)|(~|\.(crc|part|resume|rejects(\.errors)?|conventions))$`)
+var noData = regexp.MustCompile(`^(\.|~\$|_[^.]*$|(?i:thumbs\.db|desktop\.ini)$)|(~|\.(crc|part|resume|rejects(\.errors)?))$`)
 
 // Files replaces each folder by its files, in the order of their names.
 func Files(paths []string) (files []string, err error) {

@@ -62,14 +62,12 @@ const spareEntries = 32 << 10
 var (
 	blockEntries = sizes.Vary("load.blockEntries", 2048, 1)  // of a bucket, in memory; 12 MiB for all
 	comparedKeys = sizes.Vary("load.comparedKeys", 1<<20, 4) // in memory at a time
-	filterWords  = sizes.Vary("load.filterWords", 1<<20, 1)  // 8 MiB
 )
 
 // keySet finds the lines that replace another line's values, in bounded memory. Full blocks go to a temporary file.
 type keySet struct {
 	account *budget.Account
 	spool   formats.Spool
-	filter  []uint64 // a Bloom filter
 
 	tails  [keyBuckets][]byte
 	blocks [keyBuckets][]int64 // offsets in file
@@ -82,14 +80,6 @@ type keySet struct {
 // fit lowers a count of things, so that they take at most a sixteenth of the request's memory.
 func (k *keySet) fit(count int, bytesEach int64) int {
 	return int(max(1, min(int64(count), k.account.Limit()/16/bytesEach)))
-}
-
-// isFirst records a key. It returns false if the key may have been recorded before.
-func (k *keySet) isFirst(key uint64) bool {
-	word, bits := &k.filter[key>>24%uint64(len(k.filter))], uint64(1)<<(key>>12&63)|1<<(key>>18&63)
-	first := *word&bits != bits
-	*word |= bits
-	return first
 }
 
 func (k *keySet) blockBytes() int { return entryBytes * k.fit(blockEntries, entryBytes*keyBuckets) }

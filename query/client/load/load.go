@@ -43,6 +43,7 @@ const (
 	lastBackoff  = 3 * time.Second
 	stopGrace    = 3 * time.Second // for requests in flight when a load is stopped
 	localQuorum  = 6               // consistency by default: LOCAL_QUORUM
+	allReplicas  = 5               // the consistency level ALL
 )
 
 var (
@@ -199,10 +200,11 @@ func (l *loader) open() (err error) {
 		return err
 	}
 	l.keyspace, l.table, l.started = l.name.Keyspace(), l.name.Name, time.Now()
-	if err = l.useOrigin(); err == nil {
-		l.in, err = l.o.open()
+	if l.in, err = l.o.open(); err != nil {
+		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
-	if err != nil {
+	if err = l.useOrigin(); err != nil {
+		l.in.Close()
 		return fmt.Errorf("%w: %w", ErrInput, err)
 	}
 	return nil

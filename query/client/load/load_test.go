@@ -68,7 +68,11 @@ func TestLoadCSV(t *testing.T) {
 
 func wantFile(t testing.TB, path, want string) {
 	t.Helper()
-	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+	got, err := os.ReadFile(path)
+	if bytes.HasPrefix(got, []byte(formats.OriginMark)) {
+		_, got, _ = bytes.Cut(got, []byte("\n"))
+	}
+	if err != nil || string(got) != want {
 		t.Errorf("%s has\n%s\nwant\n%s\n%v", path, got, want, err)
 	}
 }
@@ -134,7 +138,7 @@ func TestStaleRejects(t *testing.T) {
 	mustLoad(t, o, 0, 1)
 	o.Input = strings.NewReader("origin,day,dep,carrier\nEWR,2013-01-01,1,UA\n")
 	mustLoad(t, o, 1, 0)
-	for _, path := range []string{o.Rejects, o.Rejects + reasonsSuffix, o.Rejects + originSuffix} {
+	for _, path := range []string{o.Rejects, o.Rejects + reasonsSuffix} {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: %v", path, err)
 		}

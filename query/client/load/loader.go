@@ -34,6 +34,7 @@ type loader struct {
 	columns    []column // that the file may have
 	made       *design  // with Create
 	from       origin   // of a rejects file
+	since      int64    // rows that were written since then, in µs, are not replaced; 0: all are
 	exists     bool     // that table has been created already
 	source     rowSource
 	apart      *apart // nil: one INSERT can write every row
@@ -143,7 +144,7 @@ func (l *loader) prepare(ctx context.Context) error {
 	}
 	if err == nil && !l.o.DryRun {
 		l.journal.wrote, l.journal.generates = true, l.generatesKeys()
-		err = l.journal.record(progress{Table: id, Once: l.generatesKeys() || l.keepsRows()})
+		err = l.journal.record(progress{Table: id, Once: l.generatesKeys() || l.keepsRows() || l.counters})
 	}
 	if err != nil || l.o.DryRun {
 		_ = conn.Close()
@@ -306,7 +307,8 @@ func (l *loader) write(ctx context.Context, w *row, d digest) {
 	if l.unsettled += int64(w.memory()); l.recent != nil {
 		l.recent[d.key] = true
 	}
-	if l.apart == nil && split {
+	isReject := l.since != 0 && !l.empty && !l.addsOnly()
+	if l.apart == nil && (split || isReject) {
 		var err error
 		if l.apart, err = l.openApart(ctx, false); err != nil {
 			l.sender.fail(err)
@@ -314,13 +316,14 @@ func (l *loader) write(ctx context.Context, w *row, d digest) {
 		}
 		l.apart.begin(ctx, l.stmt.columns)
 	}
-	l.bindNulls(w, d)
+	l.bindNulls(w)
 	if !l.series || !l.sharesStamp(d) {
 		l.stamp = max(l.stamp+1, l.o.Now().UnixMicro())
 		l.stampBytes = types.AppendInt64(make([]byte, 0, 8), l.stamp)
 	}
 	w.set(len(w.values)-1, l.stampBytes)
 	switch {
+	case isReject && !l.apart.times && l.refusesReject(ctx, w):
 	case l.apart != nil && (split || l.apart.takesAll() || w.lacksClustering(l.stmt.columns)):
 		l.apart.submit(w, d.partition)
 	case l.bulkRows > 0:
@@ -385,7 +388,7 @@ func (l *loader) existingColumns(ctx context.Context, conn Conn) (all []column, 
 	case err != nil:
 		return nil, "", err
 	}
-	if err = l.checkCounters(ctx); err != nil {
+	if err = l.checkCounters(ctx, conn); err != nil {
 		return nil, "", err
 	}
 	if err = l.fitUniqueIndexes(ctx, conn, all); err != nil {

@@ -32,19 +32,14 @@ func (l *loader) addsOnly() bool {
 // meetsRows reports whether a line may replace a row that is older than its file.
 func (l *loader) meetsRows() bool { return (!l.empty || l.index > 0) && !l.addsOnly() }
 
-// bindNulls has a row's nulls written, unless the table can have no value for them to clear.
-func (l *loader) bindNulls(w *row, d digest) {
+// bindNulls has a row's nulls written, unless the row must be new. A table that was empty may have got rows since.
+func (l *loader) bindNulls(w *row) {
 	if l.o.SkipNulls {
 		return
 	}
-	fresh := l.empty && l.in.Size > 0 && !l.o.Resume
-	if fresh && l.keys.filter == nil { // A small filter stays in the CPU's cache.
-		l.keys.filter = make([]uint64, l.keys.fit(min(filterWords, len(l.files)*int(l.in.Size/32+1)), 8))
-	}
-	newRow := fresh && l.keys.isFirst(d.key) || l.addsOnly()
-	newPartition := fresh && d.hasStatics && l.keys.isFirst(^d.partition)
+	newRow := l.addsOnly() || l.made != nil && l.made.number != ""
 	for i, null := range w.null {
-		if kind := l.stmt.columns[i].kind; null && w.unset[i] && (kind == "regular" && !newRow || kind == "static" && !newPartition) {
+		if kind := l.stmt.columns[i].kind; null && w.unset[i] && (kind == "regular" && !newRow || kind == "static") {
 			w.set(i, nil)
 		}
 	}
@@ -67,7 +62,7 @@ func anyMember(objects *formats.Objects, matches func(name string) bool) bool {
 	}
 }
 
-// findMembers learns which columns a JSON file has. It reads ahead only if a stored row may have values in them.
+// findMembers learns which columns a JSON file has. It reads ahead unless all rows must be new.
 func (l *loader) findMembers() error {
 	source, ok := l.source.(*jsonSource)
 	if !ok || l.o.SkipNulls && !l.addsOnly() {
@@ -79,7 +74,7 @@ func (l *loader) findMembers() error {
 			l.optional, l.members[marker] = append(l.optional, marker), true
 		}
 	}
-	if !l.meetsRows() {
+	if l.addsOnly() {
 		return nil
 	}
 	objects, done, err := l.file.ObjectsAhead()

@@ -221,7 +221,7 @@ func TestMixedEvidenceAsks(t *testing.T) {
 		{[][2]string{{"1.459", "3"}, {"1.659", "1,2"}}, types.DoubleType, "decimal", "1459", ".", "1.459"},
 		{[][2]string{{"1700000000", ""}, {"1700000000000", ""}}, types.TimestampType, "dates", "line 2", "seconds", "2023"},
 		{[][2]string{{"1.2.2024", ""}, {"1.13.2024", ""}}, types.DateType, "dates", "mdy", "A=mdy", "2024-01-02"},
-		{[][2]string{{"25/12/24", ""}, {"12/25/24", ""}}, types.DateType, "dates", "line 3", "dmy", "2024-12-25"},
+		{[][2]string{{"25/12/24", ""}, {"12/25/24", ""}}, types.DateType, "dates", "line 3", "dmy-2000", "2024-12-25"},
 		{[][2]string{{"T\xfcr", ""}, {"m\xb3ody", ""}}, types.VarcharType, "encoding", "line 2", "windows-1250", "Tür"},
 	} {
 		file, o := strings.Join(csvOf(",", c.rows), ""), &Options{}

@@ -3,10 +3,13 @@ package load
 import (
 	"bufio"
 	"cmp"
+	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,21 +35,24 @@ type Reject struct {
 // because is the reason with its column.
 func (j *Reject) because() string { return strings.TrimPrefix(j.Column+": ", ": ") + j.Reason }
 
-// The rejects file has the input's header and the rejected rows as they were. Beside it are their reasons, in CSV, and
-// their origin.
-const reasonsSuffix, originSuffix = ".errors", ".conventions"
+// The rejects file has a line with its origin, the input's header, and the rejected rows as they were. Beside it are
+// their reasons, in CSV.
+const reasonsSuffix = ".errors"
 
-// origin is how a file was loaded. Its corrected rejects are loaded in the same way.
+// origin is how a file was loaded. Its corrected rejects are loaded in the same way. It is stored as JSON in base64,
+// which has no delimiter or quote that a spreadsheet would change.
 type origin struct {
 	Conventions                       formats.Conventions
 	Table                             string
-	Columns, Members                  []string
-	SkipUnknown, SkipNulls, Overwrite bool
-	TTL                               int32
+	Columns, Members                  []string `json:",omitzero"`
+	SkipUnknown, SkipNulls, Overwrite bool     `json:",omitzero"`
+	TTL                               int32    `json:",omitzero"`
+	Began                             int64    // the file's load, in µs
 }
 
 func (l *loader) origin() origin {
-	o := origin{l.file.Conventions(), l.name.String(), l.o.Columns, nil, l.o.SkipUnknown, l.o.SkipNulls, l.o.Overwrite, l.o.TTL}
+	o := origin{l.file.Conventions(), l.name.String(), l.o.Columns, nil, l.o.SkipUnknown, l.o.SkipNulls,
+		l.o.Overwrite && l.since == 0, l.o.TTL, cmp.Or(l.since, l.journal.Began.UnixMicro())}
 	for marker, has := range l.members {
 		if has {
 			o.Members = append(o.Members, l.stmt.columns[marker].name)
@@ -58,24 +64,57 @@ func (l *loader) origin() origin {
 // useOrigin completes the options if the input is a rejects file.
 func (l *loader) useOrigin() error {
 	o, from := &l.o, &l.from
-	text, err := os.ReadFile(o.File + originSuffix)
-	if o.File == "" || errors.Is(err, os.ErrNotExist) {
+	if l.in.Origin == "" {
 		return nil
 	}
+	if o.lent {
+		return errors.New("a rejects file can be loaded only with the nodedb load command or COPY")
+	}
+	text, err := base64.StdEncoding.DecodeString(l.in.Origin)
 	if err = cmp.Or(err, json.Unmarshal(text, from)); err != nil {
-		return fmt.Errorf("%s: %w", o.File+originSuffix, err)
+		return fmt.Errorf("%s: line 1 is damaged, so correct the original file and load that again: %w", l.in.Name, err)
 	}
 	if o.like, o.Skip = &from.Conventions, 0; o.Columns == nil {
 		o.Columns = from.Columns
 	}
 	if from.Table == l.name.String() {
+		if from.Overwrite || !o.Overwrite { // Otherwise the flag is the answer to errNewerRow.
+			l.since = from.Began
+		}
 		o.SkipUnknown, o.SkipNulls = o.SkipUnknown || from.SkipUnknown, o.SkipNulls || from.SkipNulls
 		o.Create, o.Overwrite, o.TTL = false, o.Overwrite || from.Overwrite, cmp.Or(o.TTL, from.TTL)
 	}
 	return nil
 }
 
-// rejects writes the rejects file and the two beside it, or calls Options.Rejected.
+var errNewerRow = errors.New("the table's row with this primary key has been written since the file's load began, perhaps by " +
+	"a later line: to replace it, load the new rejects file with --overwrite")
+
+// refusesReject rejects a corrected reject if the table has other values for its key that may come from a later line.
+// Which line a corrected row was is not known, and neither is the write time of a counter.
+func (l *loader) refusesReject(ctx context.Context, w *row) bool {
+	for _, want := range l.apart.rowsOf(w) {
+		if want.Statics && !slices.ContainsFunc(l.stmt.columns, func(c column) bool { return c.kind == "static" }) {
+			continue
+		}
+		have, err := l.apart.reader.Again(ctx, want)
+		if err != nil {
+			l.sender.fail(fmt.Errorf("reading the stored row for line %d: %w", w.line, err))
+			return true
+		}
+		if have == nil {
+			continue
+		}
+		written := max(have.Newest(), have.Marker.Time)
+		if (l.counters || l.since <= written && written < l.journal.Began.UnixMicro()) && !hasValuesOf(have, want, l.apart.value) {
+			l.refuse(w, errNewerRow)
+			return true
+		}
+	}
+	return false
+}
+
+// rejects writes the rejects file and its reasons, or calls Options.Rejected.
 type rejects struct {
 	o      *Options
 	header string
@@ -112,7 +151,7 @@ func (r *rejects) add(j *Reject) (err error) {
 
 func (r *rejects) write(j *Reject) error {
 	if r.rows == nil {
-		for _, suffix := range []string{"", reasonsSuffix, originSuffix}[len(r.files):] {
+		for _, suffix := range []string{"", reasonsSuffix}[len(r.files):] {
 			f, err := os.Create(r.o.Rejects + suffix)
 			if err != nil {
 				return err
@@ -120,11 +159,11 @@ func (r *rejects) write(j *Reject) error {
 			r.files = append(r.files, f)
 		}
 		r.rows, r.reasons = bufio.NewWriter(tty.NewWriter(r.files[0])), formats.NewCSVWriter(r.files[1], ',')
-		if r.reasons.LF = true; r.header != "" {
-			_, _ = r.rows.WriteString(r.header + "\n") // The next write reports the error.
-		}
-		err := cmp.Or(r.reasons.Write("row", "line", "column", "value", "reason"), json.NewEncoder(r.files[2]).Encode(r.origin))
-		if err != nil {
+		r.reasons.LF = true
+		origin, err := json.Marshal(r.origin)
+		head := formats.OriginMark + base64.StdEncoding.EncodeToString(origin) + "\n" + r.header
+		_, _ = r.rows.WriteString(strings.TrimSuffix(head, "\n") + "\n") // The next write reports the error.
+		if err = cmp.Or(err, r.reasons.Write("row", "line", "column", "value", "reason")); err != nil {
 			return err
 		}
 	}
@@ -140,7 +179,7 @@ func (r *rejects) close() (err error) {
 	for _, f := range r.files {
 		err = cmp.Or(err, f.Close())
 	}
-	for _, suffix := range []string{"", reasonsSuffix, originSuffix} {
+	for _, suffix := range []string{"", reasonsSuffix} {
 		info, statErr := os.Lstat(r.o.Rejects + suffix)
 		if statErr == nil && info.Mode().IsRegular() && r.files == nil && r.o.Rejected == nil { // Links, pipes and devices stay.
 			_ = os.Remove(r.o.Rejects + suffix)

@@ -106,7 +106,7 @@ func (l *loader) openJournal(ctx context.Context, conn Conn) (err error) {
 		j.progress, j.resumed = *old, true
 		j.file, err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 		return err
-	case l.empty:
+	case l.empty && (l.o.Resume || !l.counters): // A counter's first increments may still be in flight.
 	case l.o.Resume:
 		return fmt.Errorf("%w %s: the files, the flags or the table have changed since the load stopped. Resume it with "+
 			"the same ones, or remove its rows from the table, delete %s and load again", ErrTable, l.name, path)

@@ -58,7 +58,7 @@ func TestCreateFromParquet(t *testing.T) {
 func TestParquetIntoOtherTypes(t *testing.T) {
 	s := newServer(t, "id partition_key int", "code regular date", "price regular decimal")
 	o := options(t, s, string(sample(t, "parquet/snappy")))
-	o.SkipUnknown = true
+	o.SkipUnknown, o.Dates = true, map[string]string{"": "mdy-2000"}
 	var rejected []string
 	o.Rejected = func(r Reject) { rejected = append(rejected, r.Raw) }
 	mustLoad(t, o, 3, 2)

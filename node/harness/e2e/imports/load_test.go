@@ -147,8 +147,9 @@ func TestLoadRejects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, rows, _ := strings.Cut(string(rejects), "\n") // The first line says how the file was read.
 	if want := "k,day,v,note\nx,2013-01-01,2,\"a note\nof two lines\"\n3,2013-02-30,3,no such day\n4,2013-01-04\n5,2013-01-05,five,no number\n" +
-		"6,2013-01-06,6, \"quote\n,2013-01-07,7,no key\n2147483648,2013-01-08,8,too big\n"; string(rejects) != want {
+		"6,2013-01-06,6, \"quote\n,2013-01-07,7,no key\n2147483648,2013-01-08,8,too big\n"; rows != want {
 		t.Errorf("rejects:\n%s\nwant:\n%s", rejects, want)
 	}
 	wantReasons(t, file+".rejects.errors", [][]string{
