@@ -25,6 +25,10 @@ func TestWithoutValues(t *testing.T) {
 		"a = '" + strings.Repeat("secret ", maxText) + "'":         "a = ?",
 		strings.Repeat("x", maxText+1):                             strings.Repeat("x", maxText) + "…",
 
+		"SELECT a$b$, '$b$ secret' FROM t$log": "SELECT a$b$, ? FROM t$log",
+		"SELECT a$$, '$$ secret'":              "SELECT a…",
+		"PASSWORD$$secret$$":                   "PASSWORD…",
+
 		"a IN (1,2, 3) AND (b, c) in ((1, 2), (3, 4)) AND f(1, 2)":    "a IN (?) AND (b, c) in ((?, ?)) AND f(?, ?)",
 		"VALUES (1, 'a'), (2, NULL),( $1,$2 ) RETURNING a, a":         "VALUES (?, ?) RETURNING a, a",
 		"SET l = [1, 2], m = {'a': {1, 2}, 'b': {3}}":                 "SET l = [?], m = {?: {?}}",
@@ -140,5 +144,15 @@ func BenchmarkPrepared(b *testing.B) {
 func BenchmarkFingerprint(b *testing.B) {
 	for b.Loop() {
 		Fingerprint("SELECT name, price FROM shop.items WHERE id = 12345 AND kind = 'book'")
+	}
+}
+
+func TestTheP99OfOneCallIsWithinItsTime(t *testing.T) {
+	for took := time.Millisecond; took < 2*time.Millisecond; took += 100 * time.Microsecond {
+		var b Board
+		tallyOf(&b, "app", "x").Record(Outcome{Took: took})
+		if got := sumOf("", &b).Statements(Orders["time"])[0]; got.P99Seconds > got.Seconds {
+			t.Errorf("got %+v", got)
+		}
 	}
 }

@@ -20,7 +20,7 @@ type Statement struct {
 	P99Seconds   float64 `json:"p99_seconds" doc:"of a request, which is a page for a result with several"`
 	RowsRead     int64   `json:"rows_read"`
 	RowsReturned int64   `json:"rows_returned"`
-	Scans        bool    `json:"scans" doc:"a run has read a table without a key or an index"`
+	Scans        bool    `json:"scans" doc:"a run has read a table without a key or an index, or was refused for that"`
 }
 
 // SlowStatement sums up slow runs that differ in their values alone.
@@ -87,7 +87,7 @@ func (c *Counts) p99() time.Duration {
 	for bucket, n := range c.Buckets {
 		times.Counts[min(max(bucket, 0), metrics.NumBuckets-1)] += n
 	}
-	return times.Quantile(0.99)
+	return min(times.Quantile(0.99), c.Time) // a bucket ends above its requests
 }
 
 // Statements returns the statements with the highest of a measure first. Equal ones are sorted by their time.

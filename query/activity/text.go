@@ -152,7 +152,9 @@ func (s *scanner) next(previous string) (token string, spaced bool) {
 	default:
 		value = false
 	}
-	if s.rest = text[size:]; value {
+	s.rest = text[size:]
+	s.stopIf(isWord(text[0]) && strings.HasPrefix(s.rest, "$$")) // SQL's name goes on, and CQL's string begins
+	if value {
 		return "?", spaced
 	}
 	return text[:size], spaced
@@ -166,7 +168,7 @@ func endsOperand(token string, spaced bool) bool {
 // word measures a name, a keyword, or a value that begins with a letter.
 func (s *scanner) word(previous string) (size int, value bool) {
 	text := s.rest
-	for size < len(text) && isWord(text[size]) {
+	for size < len(text) && (isWord(text[size]) || text[size] == '$' && !strings.HasPrefix(text[size:], "$$")) {
 		size++
 	}
 	word := text[:size]
