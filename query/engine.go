@@ -228,7 +228,11 @@ func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Par
 	tally, laterPage, begun := e.tallyOf(s, planned, false), len(p.PageState) > 0, metrics.Now()
 	p.Tally = tally
 	res, err := e.runTimed(ctx, s, planned, p)
-	tally.Record(outcomeOf(begun, laterPage, res, err))
+	outcome := outcomeOf(begun, laterPage, res, err)
+	if returnsCount(planned) {
+		outcome.Rows = 0
+	}
+	tally.Record(outcome)
 	if err != nil && !sqlsession.IsDefinition(planned) {
 		e.ConstraintCounts().Count(err)
 	}

@@ -70,6 +70,12 @@ func outcomeOf(begun metrics.Instant, laterPage bool, res *Result, err error) ac
 	return o
 }
 
+// returnsCount reports whether a statement's only row is the number of rows that it has written.
+func returnsCount(p *plan.Plan) bool {
+	body, isSQL := p.Body.(*sql.Statement)
+	return isSQL && !body.Explain && (body.Write != nil && !body.Write.Returns || body.Copy != nil && body.Copy.Insert != nil)
+}
+
 // errCancelled has a code that no driver retries.
 func errCancelled() error { return wire.Errorf(wire.CodeInvalid, "%v", activity.ErrCancelled) }
 

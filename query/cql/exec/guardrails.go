@@ -105,15 +105,18 @@ func (r *request) warnListed(name, noun string, given, list []string) {
 	}
 }
 
-// guardSelect holds a SELECT to the guardrails, before it is run.
+// guardSelect holds a SELECT to the guardrails, before it is run. A scan is noted in the statistics even if it is refused.
 func (r *request) guardSelect(sel *plan.Select) error {
 	g := r.x.guards.Load()
-	system := sel.Table.Virtual
+	system, scans := sel.Table.Virtual, sel.Scans()
+	if scans {
+		r.params.Tally.Scans()
+	}
 	switch {
 	case sel.Filtering && !g.AllowFiltering && !system:
 		return violated("allow_filtering", "Querying with ALLOW FILTERING is not allowed. ALLOW FILTERING can potentially visit all the data in the table and "+
 			"have unpredictable performance.")
-	case r.params.ScansForbiddenBy != "" && sel.Scans():
+	case r.params.ScansForbiddenBy != "" && scans:
 		return ScanRefusal(r.params.Identity, r.params.ScansForbiddenBy, sel.Table.FullName())
 	case sel.GroupBy > 0 && !g.GroupBy:
 		return violated("group_by", "GROUP BY functionality is not allowed")

@@ -262,9 +262,6 @@ func (w *walk) run() error {
 
 // tokens walks a range of tokens.
 func (w *walk) tokens() error {
-	if w.sel.Scans() {
-		w.r.params.Tally.Scans()
-	}
 	var spec storeapi.ReadSpec
 	empty, err := w.specify(&spec)
 	if err != nil || empty {

@@ -249,6 +249,7 @@ func (c *call) scan(r *scanRequest) (any, error) {
 	if err = cmp.Or(err, scope.Finish()); err != nil {
 		return nil, err
 	}
+	c.watched.Tally.Scans()
 	if level := c.Engine.ScansForbiddenBy(c.session); level != "" {
 		return nil, exec.ScanRefusal(c.session.Identity, level, s.t.name)
 	}
@@ -306,9 +307,6 @@ func (c *call) answer(s *search) (any, error) {
 	})
 	c.watched.Tally.Read(s.count)
 	c.watched.Returned = len(items)
-	if c.plan.Kind == "Scan" {
-		c.watched.Tally.Scans()
-	}
 	for i := 0; i < len(items) && err == nil; i++ {
 		_, err = c.chargeItem(items[i])
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/query/sql/operators"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
@@ -370,7 +371,8 @@ type ringScan struct {
 
 // report is the one place at which a query is found to scan a whole table.
 func (r ringScan) report() {
-	if level := r.q.terms.ScansForbiddenBy; level != "" {
+	r.q.tally.Scans()
+	if level := r.q.terms.ScansForbiddenBy; level != "" && !dbname.IsTemporary(r.node.Table.Keyspace) {
 		eval.Fail(exec.ScanRefusal(r.q.terms.Identity, level, r.node.Table.FullName()))
 	}
 	if !r.q.exec.Guardrails().AllowFiltering {
@@ -378,11 +380,18 @@ func (r ringScan) report() {
 			"restrict the partition key", r.node.Table.FullName())
 	}
 	r.q.warnings.add(r.q.ScanWarning(r.node))
-	r.q.tally.Scans()
+}
+
+// findsNothing reports whether a condition without columns is false, such as the 1 = 0 by which tools learn a table's columns.
+func (r ringScan) findsNothing(x *eval.Run) bool {
+	return slices.ContainsFunc(r.node.Where, func(e *eval.Expr) bool { return e.Fixed() && !x.MayHold([]*eval.Expr{e}, eval.NoColumns) })
 }
 
 // tasks returns the first task of each range, in the order of the ring.
 func (r ringScan) tasks(x *eval.Run) (list []task) {
+	if r.findsNothing(x) {
+		return nil
+	}
 	q, node := r.q, r.node
 	if node.KeyFilter(x) == nil { // CQL needs no ALLOW FILTERING for tags either.
 		r.report()
