@@ -7,11 +7,14 @@ package draft
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
+	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/sequence"
@@ -269,6 +272,9 @@ func (d *Draft) temporaryName() string {
 func (d *Draft) isTemporary(name string) bool { return strings.HasPrefix(name, d.id) }
 
 func conflict(why error) error {
+	if errors.Is(why, metalog.ErrOlderMember) { // running it again does not help
+		return exec.WireError(why)
+	}
 	return wire.Errorf(wire.CodeInvalid, "could not serialize access: the schema has changed while the transaction ran (%v). "+
 		"Nothing was written; run the transaction again", why).WithState("40001")
 }

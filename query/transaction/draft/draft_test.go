@@ -2,11 +2,13 @@ package draft
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/guardrails"
@@ -26,6 +28,7 @@ type fakeCluster struct {
 	events  []string // the waits for writers, the locks and the fences
 	// meanwhile is another client's change, which is decided just before the next one.
 	meanwhile *schema.Change
+	refusal   error // of every change
 }
 
 var self = vnodes.HostID{1}
@@ -50,6 +53,9 @@ func (c *fakeCluster) Fence(context.Context, row.StorageID) error {
 }
 
 func (c *fakeCluster) ChangeSchema(_ context.Context, ch *schema.Change) (schema.Target, string, error) {
+	if c.refusal != nil {
+		return schema.Target{}, "", c.refusal
+	}
 	if first := c.meanwhile; first != nil {
 		c.meanwhile = nil
 		c.change(c, first)
@@ -211,5 +217,15 @@ func TestCopyUndoesNoOtherChange(t *testing.T) {
 		}
 		expect(t, "COMMIT", c.commit(d), "40001")
 		expect(t, "the stored tables", describe(c.catalog), "t(k v w)")
+	}
+}
+
+func TestACommitThatNeedsAFinishedUpgradeIsNoConflict(t *testing.T) {
+	c := newCluster(t)
+	d := c.begin(addColumn("w"))
+	c.refusal = errors.Join(metalog.ErrOlderMember, &schema.Error{Kind: schema.ErrInvalid, Msg: "the upgrade is held"})
+	_, err := d.Commit(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "the upgrade is held") || strings.HasPrefix(string(sqlstate.Of(err)), "40") {
+		t.Errorf("got %v, with the state %s", err, sqlstate.Of(err))
 	}
 }
