@@ -50,13 +50,13 @@ func (a *API) Hot(ctx context.Context, long time.Duration, top int, internal boo
 	hot.Ascending = append([]string{}, doctor.Ascending(view.Catalog, 0, ends...)...)
 	hot.Transactions = sumTransactions(view.Catalog, seen, top)
 	for i, err := range failed {
-		switch {
-		case err == nil:
-		case !a.Cluster.Alive(members[i].ID):
-			hot.Unheard = append(hot.Unheard, members[i].Address+": the node is down")
-		default:
-			hot.Unheard = append(hot.Unheard, members[i].Address+": "+err.Error())
+		if err == nil {
+			continue
 		}
+		if !a.Cluster.Alive(members[i].ID) {
+			err = errNodeDown
+		}
+		hot.Unheard = append(hot.Unheard, members[i].Address+": "+whyUnheard(err, long+peers.Timeout))
 	}
 	for _, h := range sum.Top {
 		t, ok := view.Catalog.TableByStorage(h.Partition.Table)

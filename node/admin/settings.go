@@ -110,7 +110,7 @@ func (s settingRoutes) ofMembers() (nodes map[string]map[string]config.Value, un
 			defer mu.Unlock()
 			switch {
 			case err != nil:
-				unheard = append(unheard, m.Address+": "+err.Error())
+				unheard = append(unheard, m.Address+": "+whyUnheard(err, peers.Timeout))
 			case r.Vitals == nil || r.Vitals.Settings == nil:
 				unheard = append(unheard, m.Address+": it runs an older release")
 			default:
@@ -121,7 +121,7 @@ func (s settingRoutes) ofMembers() (nodes map[string]map[string]config.Value, un
 		case m.ID == s.api.Self:
 			note(peers.Report{Vitals: s.api.Peers.OwnVitals()}, nil)
 		case !s.api.Cluster.Alive(m.ID):
-			note(peers.Report{}, errors.New("it is down"))
+			note(peers.Report{}, errNodeDown)
 		default:
 			s.api.Peers.FetchVitals(m, note)
 		}

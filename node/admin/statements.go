@@ -80,7 +80,7 @@ func (a *API) actEverywhere(r activityRequest, take func(node string, report *ac
 		case m.ID == a.Self:
 			answers <- answer{node: m.Address, own: true}
 		case !a.Cluster.Alive(m.ID):
-			answers <- answer{node: m.Address, err: errors.New("the node is down")}
+			answers <- answer{node: m.Address, err: errNodeDown}
 		default:
 			done := func(body []byte, err error) { answers <- answer{node: m.Address, body: bytes.Clone(body), err: err} }
 			a.Transport.Send(&rpc.Call{To: a.Cluster.Peer(m), Verb: rpc.VerbActivity, Body: body, Timeout: peers.Timeout, Done: done})
@@ -96,7 +96,7 @@ func (a *API) actEverywhere(r activityRequest, take func(node string, report *ac
 			got.err = msgpack.Unmarshal(got.body, &report)
 		}
 		if got.err != nil {
-			unheard = append(unheard, got.node+": "+whyUnheard(got.err))
+			unheard = append(unheard, got.node+": "+whyUnheard(got.err, peers.Timeout))
 			continue
 		}
 		if take(got.node, &report); report.Cancelled {
@@ -107,12 +107,17 @@ func (a *API) actEverywhere(r activityRequest, take func(node string, report *ac
 	return unheard
 }
 
-func whyUnheard(err error) string {
+var errNodeDown = errors.New("the node is down")
+
+// whyUnheard says for people why a member has not answered within a timeout.
+func whyUnheard(err error, timeout time.Duration) string {
 	switch {
 	case errors.Is(err, rpc.ErrUpgrading):
 		return "the cluster's upgrade is not finished; until then, query that node itself"
 	case errors.Is(err, rpc.ErrTimeout):
-		return fmt.Sprintf("no answer within %v", peers.Timeout)
+		return fmt.Sprintf("no answer within %v", timeout)
+	case errors.Is(err, rpc.ErrUnreachable):
+		return "the node cannot be reached"
 	}
 	return err.Error()
 }
