@@ -27,6 +27,7 @@ var (
 	useAnyHost = []string{
 		"shell", "load", "unload", "import", "backup", "restore", "undrop", "changes", "undo", "status", "doctor", "hot",
 		"tablespaces", "tombstones", "ring", "remove", "replication", "repair", "verify", "check-bucket", "access-key", "upgrade",
+		"statements", "settings",
 	}
 )
 
@@ -47,7 +48,7 @@ func (l *commandLine) chooseHost(c *cli.Context) error {
 		return usageWithHelp(c, "--host %q names no node", list)
 	case slices.Contains(useAllHosts, l.command()):
 		return nil
-	case len(l.path) == 0 || !slices.Contains(useAnyHost, l.path[0]):
+	case len(l.path) == 0 || !slices.Contains(useAnyHost, l.path[0]) || l.path[0] == "settings" && c.Bool("local"):
 		return usageWithHelp(c, "--host %s is a list, but %s applies to one node: name that node", list, l.command())
 	}
 	port := c.Int("http-port")
