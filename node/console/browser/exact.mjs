@@ -68,26 +68,44 @@ async function lostAnswersAreNoFailures({page, editor, button, type, run, see, a
 }
 
 // Chromium sends a request again, unasked, if a connection that it has used before closes without an answer.
-async function theBrowsersRetryIsHarmless({page, hosts, run, applied}) {
+// withFirstAnswerDropped has it do that to the request that contains a text, during some work.
+async function withFirstAnswerDropped({page, hosts}, text, work) {
   let sent = 0;
   const sockets = [];
   const proxy = createServer(client => {
     const node = connect(8181, hosts[0]);
     let drop = false;
-    client.on('data', bytes => (drop ||= bytes.includes(increment) && ++sent === 1)).pipe(node);
+    client.on('data', bytes => (drop ||= bytes.includes(text) && ++sent === 1)).pipe(node);
     node.on('data', bytes => drop ? client.destroy() : client.write(bytes));
     for (const socket of [client, node]) sockets.push(socket.on('error', () => client.destroy()));
   }).listen(0, hosts[0]);
   await once(proxy, 'listening');
   try {
     await page.goto(`http://${hosts[0]}:${proxy.address().port}/#query`);
-    assert.equal(await applied(() => run(increment, /^Done|^1 row/)), 1);
+    await work();
     assert.equal(sent, 2);
   } finally {
     await page.goto('about:blank');
     proxy.close();
     for (const socket of sockets) socket.destroy();
   }
+}
+
+async function theBrowsersRetryIsHarmless(context) {
+  const {page, run, applied, button, see, sql, value, errors} = context;
+  await withFirstAnswerDropped(context, increment, async () => assert.equal(await applied(() => run(increment, /^Done|^1 row/)), 1));
+  await sql('CREATE TABLE once.notes (id uuid PRIMARY KEY DEFAULT uuid(), note text)');
+  await withFirstAnswerDropped(context, 'dry-run=false', async () => {
+    const buffer = Buffer.from('note\na\nb\n');
+    await page.locator('input[type=file]').setInputFiles({name: 'notes.csv', mimeType: 'text/csv', buffer});
+    await page.getByRole('dialog').getByLabel('Keyspace').fill('once');
+    await page.keyboard.press('Enter');
+    await see('go into the existing table once.notes');
+    await button('Load').click();
+    await see(/Loaded 2 rows|it is not loaded again/);
+    assert.equal(await value('SELECT count(*) FROM once.notes'), 2);
+  });
+  for (const error of errors.splice(0)) assert.match(error, /status of (400|409)/); // the first preview is of another keyspace
 }
 
 async function withoutAQuorumTheUserDecides({page, editor, result, button, idle, type, kill, start, errors}) {

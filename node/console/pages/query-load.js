@@ -5,6 +5,7 @@ import {bytes, html, note, problem, table} from './kit.js';
 import {dottedName} from './names.js';
 import {labelled} from './query-controls.js';
 import {loadOptions} from './query-load-options.js';
+import {idempotencyKey} from './query-rows.js';
 import {counted} from './query-values.js';
 import {verbatim} from './text.js';
 
@@ -15,15 +16,16 @@ const maxShownRejects = 100;
  * Sends a file. Unlike fetch, XMLHttpRequest reports the progress of an upload.
  * @param {string} path
  * @param {File} file
+ * @param {Record<string, string>} headers
  * @param {AbortSignal} signal
  * @param {HTMLProgressElement} progress
  * @returns {Promise<LoadAnswer>}
  */
-const upload = (path, file, signal, progress) =>
+const upload = (path, file, headers, signal, progress) =>
   new Promise((resolve, reject) => {
     const request = new XMLHttpRequest();
     request.open('POST', urlOf(path));
-    for (const [name, value] of Object.entries(loginHeaders(true))) request.setRequestHeader(name, value);
+    for (const [name, value] of Object.entries({...loginHeaders(true), ...headers})) request.setRequestHeader(name, value);
     request.setRequestHeader('Content-Type', 'application/octet-stream');
     request.responseType = 'json';
     request.upload.onprogress = ({loaded, total}) =>
@@ -205,7 +207,8 @@ export class LoadDialog {
     const progress = html('progress', {'aria-label': 'Upload'});
     this.#output.replaceChildren(html('p', {role: 'status'}, progress, dryRun ? 'Reading the file…' : 'Writing rows…'));
     const path = `v1/load/${encodeURIComponent(keyspace)}/${encodeURIComponent(name)}?${parameters}`;
-    return upload(path, this.#file, this.#request.signal, progress);
+    const headers = dryRun ? {} : idempotencyKey(); // a browser may send the file again if the connection breaks
+    return upload(path, this.#file, headers, this.#request.signal, progress);
   }
 
   /**

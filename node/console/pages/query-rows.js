@@ -8,7 +8,7 @@ const pageRows = 5000;
 export const maxRows = 500_000;
 
 /** A browser sends a request again if a connection that it has used before breaks. The node applies a key only once. */
-const idempotencyKey = () => ({'Idempotency-Key': `console-${crypto.getRandomValues(new BigUint64Array(2)).join('-')}`});
+export const idempotencyKey = () => ({'Idempotency-Key': `console-${crypto.getRandomValues(new BigUint64Array(2)).join('-')}`});
 
 export class Rows {
   /** @type {Column[]} */

@@ -75,10 +75,11 @@ func keyChecked(mux *http.ServeMux) http.Handler {
 		}
 		switch _, route := mux.Handler(r); route {
 		case "/v1/query", "/v1/batch": // they call repeatable
+		case uploadPath: // it calls takeUploadKey
 		case "/v1/token", "/v1/access-key", "/": // they write nothing
 		default:
 			refuse(w, invalidf("%s %s does not support the %s header, and nothing was done. Send the request without it; "+
-				"only /v1/query and /v1/batch support it", r.Method, r.URL.Path, keyHeader))
+				"only /v1/query, /v1/batch and /v1/load support it", r.Method, r.URL.Path, keyHeader))
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -122,9 +123,7 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	row, mine, err := s.take(r.Context(), key, hash[:])
 	switch {
 	case err != nil:
-		p := problemOf(err)
-		p.Detail = fmt.Sprintf("cannot record the %s, so this request has not run: %s", keyHeader, p.Detail) // the console reads this
-		refuse(w, p)
+		refuse(w, keyNotRecorded(err))
 	case !bytes.Equal(row.request, hash[:]):
 		refuse(w, problemf(http.StatusUnprocessableEntity, wire.CodeInvalid, "%s %q was already used for a different "+
 			"request: use a unique key for each request", keyHeader, key))
@@ -146,6 +145,34 @@ func (s *Server) repeatable(w http.ResponseWriter, r *http.Request, request any,
 	default:
 		s.attempt(w, r, key, &row, mine, again, run)
 	}
+}
+
+// keyNotRecorded is the problem of a key that take has failed on. The console reads its first words.
+func keyNotRecorded(err error) *Problem {
+	p := problemOf(err)
+	p.Detail = fmt.Sprintf("cannot record the %s, so this request has not run: %s", keyHeader, p.Detail)
+	return p
+}
+
+// takeUploadKey refuses an upload whose key was used before. No answer is kept, because the file is not compared.
+func (s *Server) takeUploadKey(r *http.Request) *Problem {
+	key := r.Header.Get(keyHeader)
+	if key == "" {
+		return nil
+	}
+	if p := s.checkKey(r, key); p != nil {
+		return p
+	}
+	hash := sha256.Sum256([]byte(r.URL.Path))
+	_, mine, err := s.take(r.Context(), key, hash[:])
+	if err != nil {
+		return keyNotRecorded(err)
+	}
+	if !mine {
+		return problemf(http.StatusConflict, wire.CodeServer, "an earlier request with this %s may have loaded some or all of the file, "+
+			"so it is not loaded again. Check the table before you send the file with a new key", keyHeader)
+	}
+	return nil
 }
 
 // mayReplay refuses to repeat a stored answer with rows, such as those of a failed LWT, to a role that could no longer

@@ -110,6 +110,9 @@ func (s *Server) loadForm(w http.ResponseWriter, r *http.Request, form *multipar
 }
 
 func (s *Server) loadFile(r *http.Request, file io.Reader, contentType string) (any, *Problem) {
+	if p := s.takeUploadKey(r); p != nil {
+		return nil, p
+	}
 	table := dbname.Table{Schema: r.PathValue("keyspace"), Name: r.PathValue("table")}
 	if database, schema, qualified := strings.Cut(table.Schema, "."); qualified && r.URL.Query().Get(databaseParameter) == "" {
 		table.Database, table.Schema = database, schema // as in keyspaceOf
@@ -163,7 +166,8 @@ func uploadRoute(loader Loader) *Route {
 		Description: "The body is a CSV, JSON, .xlsx or Parquet file, optionally compressed, or a multipart form with " +
 			"one such file. Its format is detected. An ambiguous file is rejected before anything is written, and " +
 			"the error names the parameter to set.",
-		Answer: report,
+		Answer:  report,
+		headers: []Parameter{Text(keyHeader, "A unique text chosen by the client. For one day, another upload with it gets status 409.")},
 	}
 	for _, name := range names {
 		declare := Text

@@ -58,6 +58,15 @@ func TestEveryRouteHonoursOrRefusesAKey(t *testing.T) {
 			}
 			method, at := strings.ToUpper(method), parameter.ReplaceAllString(path, "x")
 			status, answer := sendKeyed(t, n, method, at, path, honoured[path])
+			if strings.HasPrefix(path, "/v1/load/") {
+				for _, want := range []int{http.StatusOK, http.StatusConflict} {
+					status, answer := sendKeyed(t, n, method, "/v1/load/shop/once?create=true&key=k", "load", "k,v\n1,a\n")
+					if status != want {
+						t.Errorf("an upload got %d, want %d: %s", status, want, answer)
+					}
+				}
+				continue
+			}
 			if honoured[path] != "" {
 				sendKeyed(t, n, method, at, path, honoured[path])
 				e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT n FROM shop.n WHERE k = '"+path+"'"), []string{"1"})
