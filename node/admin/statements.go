@@ -134,9 +134,12 @@ func (a *API) Statements(role string) (all []activity.Statement, unheard []strin
 	return sum.Statements(activity.Orders["time"]), unheard
 }
 
-func (a *API) statements(r *http.Request) (api.Statements, error) {
+// statementRoutes show, reset and cancel the statements of the cluster.
+type statementRoutes struct{ api *API }
+
+func (s statementRoutes) statements(r *http.Request) (api.Statements, error) {
 	role := httpapi.RoleOf(r)
-	if access := a.Cluster.Catalog().Roles.Access(role); access != nil && access.Superuser {
+	if access := s.api.Cluster.Catalog().Roles.Access(role); access != nil && access.Superuser {
 		role = ""
 	}
 	order := cmp.Or(r.URL.Query().Get("sort"), "time")
@@ -144,24 +147,24 @@ func (a *API) statements(r *http.Request) (api.Statements, error) {
 	if !known {
 		return api.Statements{}, wire.Errorf(wire.CodeInvalid, "cannot sort by %.30q; use time, calls, errors, p99 or rows", order)
 	}
-	sum, unheard := a.sumCounts(role)
+	sum, unheard := s.api.sumCounts(role)
 	all := sum.Statements(by)
 	return api.Statements{Statements: all[:min(len(all), httpapi.IntegerOf(r, "top", defaultStatements))], Unheard: unheard}, nil
 }
 
-func (a *API) resetStatements(*http.Request) (api.StatementsReset, error) {
-	return api.StatementsReset{Unheard: a.actEverywhere(activityRequest{Reset: true}, func(string, *activityReport) {})}, nil
+func (s statementRoutes) resetStatements(*http.Request) (api.StatementsReset, error) {
+	return api.StatementsReset{Unheard: s.api.actEverywhere(activityRequest{Reset: true}, func(string, *activityReport) {})}, nil
 }
 
-func (a *API) slowStatements(*http.Request) (api.SlowStatements, error) {
-	sum, unheard := a.sumCounts("")
-	after := time.Duration(a.Cluster.Config().SlowQueryTimeout)
+func (s statementRoutes) slowStatements(*http.Request) (api.SlowStatements, error) {
+	sum, unheard := s.api.sumCounts("")
+	after := time.Duration(s.api.Cluster.Config().SlowQueryTimeout)
 	return api.SlowStatements{After: after.String(), Statements: sum.Slow(), Unheard: unheard}, nil
 }
 
-func (a *API) runningQueries(*http.Request) (api.RunningQueries, error) {
+func (s statementRoutes) runningQueries(*http.Request) (api.RunningQueries, error) {
 	all := []activity.RunningQuery{}
-	unheard := a.actEverywhere(activityRequest{Running: true}, func(node string, r *activityReport) {
+	unheard := s.api.actEverywhere(activityRequest{Running: true}, func(node string, r *activityReport) {
 		for _, q := range r.Running {
 			q.Node = node
 			all = append(all, q)
@@ -171,10 +174,10 @@ func (a *API) runningQueries(*http.Request) (api.RunningQueries, error) {
 	return api.RunningQueries{Queries: all, Unheard: unheard}, nil
 }
 
-func (a *API) cancelQuery(r *http.Request) (httpapi.Health, error) {
+func (s statementRoutes) cancelQuery(r *http.Request) (httpapi.Health, error) {
 	id, _ := strconv.ParseUint(r.PathValue("id"), 10, 64) // no query has the ID 0
 	cancelled := false
-	unheard := a.actEverywhere(activityRequest{Cancel: id}, func(_ string, r *activityReport) { cancelled = r.Cancelled })
+	unheard := s.api.actEverywhere(activityRequest{Cancel: id}, func(_ string, r *activityReport) { cancelled = r.Cancelled })
 	switch {
 	case cancelled:
 		return wellDone, nil
