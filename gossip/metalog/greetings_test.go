@@ -42,7 +42,7 @@ func TestAnEmptyNodeAtAMembersAddressIsNoticed(t *testing.T) {
 		want := func(when string, emptied bool) {
 			time.Sleep(emptyFresh)
 			first.greetAll()
-			if a := first.log.Addresses; a.Emptied(old.host) != emptied || a.Emptied(w.machines[2].host) {
+			if a := &first.log.Addresses; a.Emptied(old.host) != emptied || a.Emptied(w.machines[2].host) {
 				t.Errorf("%s: want emptied: %t", when, emptied)
 			}
 		}
