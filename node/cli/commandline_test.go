@@ -21,9 +21,10 @@ var singleValued = map[string]string{
 	"unload": "table tokens",
 	"import": "snapshot future-timestamps replication source-user source-ca source-cert source-key source-consistency " +
 		"hidden-ttl",
-	"backup":  "snapshot unless-since id to",
-	"restore": "id to as from-cluster",
-	"undrop":  "id as",
+	"backup":     "snapshot unless-since id to",
+	"restore":    "id to as from-cluster",
+	"undrop":     "id as",
+	"statements": "sort cancel",
 	"changes": "to from encoding until name position-file sink-username sink-secret-file sasl sink-tls-ca sink-tls-cert " +
 		"sink-tls-key max-record-size",
 	"bench": "keys driver consistency keyspace addresses peer peer-binary binary sync peer-sync fill",
