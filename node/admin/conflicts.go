@@ -38,7 +38,7 @@ func (a *API) watch(ctx context.Context, long time.Duration) (w watched, err err
 		earlier[c.Partition] = c.Count
 	}
 	w.Heat, err = a.Coordinator.Hot.Watch(ctx, long, math.MaxInt)
-	w.Heat.Top = hottest(a.Cluster.Catalog(), w.Heat.Top)
+	w.Top = hottest(a.Cluster.Catalog(), w.Top)
 	w.Ends = a.Coordinator.WrittenEnds(maxHot)
 	w.Transactions = transactionCounts{
 		Committed: s.Committed.Load() - committed, Failed: s.Failed.Load() + s.Unknown.Load() - failed, Retries: s.Retries.Load() - retries,
