@@ -236,7 +236,7 @@ var cuttings = []cutting{
 	}},
 }
 
-// TestCampaignPartitions is FAULTS.md rows 11 and 12: whatever the cut was, how long it lasted, and who was restarted
+// TestCampaignPartitions is rows 11 and 12 of the fault table: whatever the cut was, how long it lasted, and who was restarted
 // behind it at whatever address, all see all within 30 s after it is healed.
 func TestCampaignPartitions(t *testing.T) {
 	testscale.RequireCIOrRace(t)
@@ -355,7 +355,7 @@ func TestCampaignLoss(t *testing.T) {
 	reportRow(t, 13, "%d clusters at 1 to 5%% loss: at most %.0f false deaths in each; all see all after up to 20%%", n, x)
 }
 
-// TestCampaignStarvation is FAULTS.md row 34: one node gets CPU only now and then. No healthy node is told that another
+// TestCampaignStarvation is row 34 of the fault table: one node gets CPU only now and then. No healthy node is told that another
 // healthy one died; how often the starved one dies and comes back is counted.
 func TestCampaignStarvation(t *testing.T) {
 	testscale.RequireCIOrRace(t)
@@ -395,7 +395,7 @@ func TestCampaignStarvation(t *testing.T) {
 		map[bool]string{true: "a virtual hour", false: "2 virtual minutes"}[c.long], x)
 }
 
-// reportRow says the figures of a row of FAULTS.md in the line that .ci/campaign gathers: row, test, figures, verdict.
+// reportRow says the figures of a row of the fault table in the line that .ci/campaign gathers: row, test, figures, verdict.
 func reportRow(t *testing.T, row int, format string, args ...any) {
 	t.Helper()
 	verdict := "ok"

@@ -39,7 +39,7 @@ func (v *view) doubted() uint64 {
 	return v.mu.number
 }
 
-// FAULTS.md row 34: in 11 virtual hours one node without processor buried a healthy one. Its word reaches all before anybody can object.
+// Row 34 of the fault table: in 11 virtual hours one node without processor buried a healthy one. Its word reaches all before anybody can object.
 func TestAWordOfDeathIsChecked(t *testing.T) {
 	inBubble(t, 3, func(b *bench) {
 		wire := b.net.Listen("10.9.0.1:7001", func(string, []byte) {}, func(c net.Conn) { _ = c.Close() })

@@ -79,7 +79,7 @@ func TestGoodbyeIsSeenAtOnce(t *testing.T) {
 	})
 }
 
-// FAULTS.md row 12: two halves, cut for longer than memberlist remembers the dead, find each other again.
+// Row 12 of the fault table: two halves, cut for longer than memberlist remembers the dead, find each other again.
 func TestLongPartitionHeals(t *testing.T) {
 	testscale.RequireCIOrRace(t)
 	for _, cut := range []time.Duration{20 * time.Second, 2 * time.Minute, 5 * time.Minute} {
@@ -235,7 +235,7 @@ func TestFormerMembersAreForgotten(t *testing.T) {
 	})
 }
 
-// FAULTS.md row 34's plainer sister: five minutes at 5% lost packets, and nobody is declared dead.
+// A plainer case of row 34 of the fault table: five minutes at 5% lost packets, and nobody is declared dead.
 func TestNoFalseDeathsUnderLoss(t *testing.T) {
 	testscale.RequireCIOrRace(t)
 	inBubble(t, 5, func(b *bench) {

@@ -545,7 +545,7 @@ func TestExpiredHintsAreCountedOnce(t *testing.T) {
 	want(t, "pending", p.pending, 0)
 }
 
-// reportRow says the figures of a row of FAULTS.md in the line that .ci/campaign gathers: row, test, figures, verdict.
+// reportRow says the figures of a row of the fault table in the line that .ci/campaign gathers: row, test, figures, verdict.
 func reportRow(t *testing.T, row int, format string, args ...any) {
 	t.Helper()
 	verdict := "ok"

@@ -468,7 +468,7 @@ func (f *family) report(t *testing.T) {
 	}
 }
 
-// TestSimProposals is FAULTS.md row 24 in many small storms; in campaigns one in ten is run twice, to the same history.
+// TestSimProposals is row 24 of the fault table in many small storms; in campaigns one in ten is run twice, to the same history.
 func TestSimProposals(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // what is woken together runs in one order
 	f := newFamily()
@@ -488,7 +488,7 @@ func TestSimProposals(t *testing.T) {
 		100*f.met["loss and duplicates"]/max(1, f.seeds), f.slowest.Seconds())
 }
 
-// TestSim500 is FAULTS.md row 24 at its count: 500 concurrent DDLs, and changes of voters and members beside them, in campaigns.
+// TestSim500 is row 24 of the fault table at its count: 500 concurrent DDLs, and changes of voters and members beside them, in campaigns.
 func TestSim500(t *testing.T) {
 	f, proposals, least := newFamily(), 100, 0
 	if testscale.AtLeast(testscale.Campaign) {
@@ -515,7 +515,7 @@ func firstDifference(a, b string) string {
 	return fmt.Sprintf("%d and %d lines", len(x), len(y))
 }
 
-// reportRow says the figures of a row of FAULTS.md in the line that .ci/campaign gathers: row, test, figures, verdict.
+// reportRow says the figures of a row of the fault table in the line that .ci/campaign gathers: row, test, figures, verdict.
 func reportRow(t *testing.T, row int, format string, args ...any) {
 	t.Helper()
 	verdict := "ok"

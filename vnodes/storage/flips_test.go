@@ -68,7 +68,7 @@ func answer(t *testing.T, fs disk.FS) (rows []string, err error) {
 	return values(got), nil
 }
 
-// TestFlips is FAULTS.md row 8: whatever is damaged on a stopped node's disk, it refuses to start or to answer, or answers right.
+// TestFlips is row 8 of the fault table: whatever is damaged on a stopped node's disk, it refuses to start or to answer, or answers right.
 func TestFlips(t *testing.T) {
 	fs, want := damageable(t)
 	names, err := fs.List("data")

@@ -179,7 +179,7 @@ func tokenRangeOf(key string) vnodes.Range {
 	return vnodes.Range{Start: token - 1, End: token}
 }
 
-// reportRow says the figures of a row of FAULTS.md in the line that .ci/campaign gathers: row, test, figures, verdict.
+// reportRow says the figures of a row of the fault table in the line that .ci/campaign gathers: row, test, figures, verdict.
 func reportRow(t *testing.T, row int, format string, args ...any) {
 	t.Helper()
 	verdict := "ok"

@@ -118,7 +118,7 @@ func TestManifestsDoNotGrowWithAge(t *testing.T) {
 }
 
 // TestDamagedManifest flips a bit of each byte of a manifest, and cuts it short at each: old values, or none, are never read. (Found by node/harness/e2e's
-// TestRow8Flips: node/harness/sim/BUGS.md.)
+// TestAFlippedBitGivesNoWrongAnswer: node/harness/sim/BUGS.md.)
 func TestDamagedManifest(t *testing.T) {
 	base, want := generations(t)
 	path := named(t, base, "MANIFEST-")

@@ -188,7 +188,7 @@ func (t *tally) row(f *family) string {
 		s.unknown, len(t.failed), s.met)
 }
 
-// rows prints the line that .ci/campaign gathers, for each of FAULTS.md's rows that the family is for: row, family, figures, verdict.
+// rows prints the line that .ci/campaign gathers, for each of the fault table's rows that the family is for: row, family, figures, verdict.
 func (t *tally) rows(f *family) {
 	s, verdict := t.sums(f), "ok"
 	if len(t.failed) > 0 || len(t.reports) == 0 {

@@ -8,10 +8,10 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
-// family is a kind of run, for a row of FAULTS.md.
+// family is a kind of run, for a row of the fault table.
 type family struct {
 	name string
-	row  string // of FAULTS.md
+	row  string // of the fault table
 	// shape changes the drawn configuration where the row asks for it.
 	shape func(r *rand.Rand, c *conf)
 	// faults draws what goes wrong.
@@ -66,7 +66,7 @@ func one(r *rand.Rand, c *conf) []int { return []int{1 + r.IntN(c.nodes)} }
 // operations draws after how many of a disk's a crash comes.
 func operations(r *rand.Rand) int { return 1 + r.IntN(pick(r, 3, 30, 150)) }
 
-// families are all there are, in the order of FAULTS.md.
+// families are all there are, in the order of the fault table.
 var families = []*family{
 	{name: "crash-one", row: "1", meets: []kind{kindKill}, faults: func(r *rand.Rand, c *conf) []*fault {
 		return oneByOne(r, c, func() *fault {

@@ -8,7 +8,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
-// Rows 4 and 22 of FAULTS.md, as far as nodes join: machines that were off join while the sessions work, one after the other or at once, and whatever is
+// Rows 4 and 22 of the fault table, as far as nodes join: machines that were off join while the sessions work, one after the other or at once, and whatever is
 // needed for that fails meanwhile: they, whom they stream from, the network; and a coordinator goes on with the ring from before.
 
 // joinBound is how long a machine that has not joined while the sessions worked may take for it when all is well.

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// Rows 4, 22 and 23 of FAULTS.md, as far as nodes leave: while the sessions work machines leave, are destroyed and removed or replaced, others join, and the number of copies
+// Rows 4, 22 and 23 of the fault table, as far as nodes leave: while the sessions work machines leave, are destroyed and removed or replaced, others join, and the number of copies
 // changes, as it comes one after the other or at once; and whoever is needed for that fails meanwhile.
 
 const (

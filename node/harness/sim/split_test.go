@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/node/harness/history"
 )
 
-// Row 10 of FAULTS.md: what a partition into a majority and a minority has to show.
+// Row 10 of the fault table: what a partition into a majority and a minority has to show.
 const (
 	// settleAfter is how long the majority may take until it succeeds again.
 	settleAfter = 10 * time.Second

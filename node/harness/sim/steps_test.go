@@ -11,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// Row 4 of FAULTS.md by enumeration: a seed's number names a move, one of its steps, and who loses power there. Any 252 seeds in a row go through all.
+// Row 4 of the fault table by enumeration: a seed's number names a move, one of its steps, and who loses power there. Any 252 seeds in a row go through all.
 
 const (
 	kindStep   kind = "step"   // power is lost at a step of a move

@@ -15,9 +15,9 @@ import (
 // perBatchKill is how many statements are done between two kills.
 const perBatchKill = 150
 
-// TestRow29LoggedBatches: kill -9 of coordinators, one random node again and again, now and then all at once, under logged batches over three partitions through
+// TestLoggedBatchesAreAtomicUnderKills: kill -9 of coordinators, one random node again and again, now and then all at once, under logged batches over three partitions through
 // all nodes. A minute after all is well each batch is there as a whole or not at all.
-func TestRow29LoggedBatches(t *testing.T) {
+func TestLoggedBatchesAreAtomicUnderKills(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(3, 100)
 	c := e2e.StartCluster(t, 4)

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// perHistory is how many statements FAULTS.md's histories of conditional writes have.
+// perHistory is how many statements the fault table's histories of conditional writes have.
 const perHistory = 100_000
 
 // TestLWTsUnderKillsAndPauses: registers, sets and unique names that are changed by statements with conditions, while nodes are killed and stand still: each thing did one change at a time, and

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// settle is how long a cluster may take until requests fare as FAULTS.md says of a partition; then it is measured for as long.
+	// settle is how long a cluster may take until requests fare as the fault table says of a partition; then it is measured for as long.
 	settle = 10 * time.Second
 	// rejoin is how long it may take until all see each other after a cut was healed.
 	rejoin = 30 * time.Second
@@ -57,9 +57,9 @@ func heal(t *testing.T, c *localcluster.Cluster) time.Duration {
 	return time.Since(began)
 }
 
-// TestRow10Partition cuts one of three nodes off, again and again. Ten seconds later the majority answers 99 of 100 requests; through the minority no
+// TestTheMajorityServesInAPartition cuts one of three nodes off, again and again. Ten seconds later the majority answers 99 of 100 requests; through the minority no
 // request at QUORUM is acknowledged that was sent after the cut; nothing is lost.
-func TestRow10Partition(t *testing.T) {
+func TestTheMajorityServesInAPartition(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {
@@ -95,9 +95,9 @@ func TestRow10Partition(t *testing.T) {
 		100*worst, acked, slowest.Seconds(), text)
 }
 
-// TestRow11OneWay cuts single directions: one, a ring of them, and two nodes from each other while a third, the bridge, sees both. Once it is healed
+// TestOneWayPartitionsHeal cuts single directions: one, a ring of them, and two nodes from each other while a third, the bridge, sees both. Once it is healed
 // all see each other within 30 s, and nothing is lost.
-func TestRow11OneWay(t *testing.T) {
+func TestOneWayPartitionsHeal(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {

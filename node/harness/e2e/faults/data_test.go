@@ -89,9 +89,9 @@ func TestDataOfANewerVersionIsRefused(t *testing.T) {
 	e2e.WantRows(t, e2e.Ask(t, n, consistency.One, "SELECT v FROM ks.t WHERE k = 1"), []string{"kept"})
 }
 
-// TestRow9AWipedNodeIsRefused: a machine that lost its data directory is another node. At the same address it may not take the old one's place
+// TestAWipedNodeIsRefused: a machine that lost its data directory is another node. At the same address it may not take the old one's place
 // unasked: it would answer reads with nothing. It says so and waits, and the cluster goes on.
-func TestRow9AWipedNodeIsRefused(t *testing.T) {
+func TestAWipedNodeIsRefused(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()

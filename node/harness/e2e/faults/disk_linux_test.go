@@ -60,9 +60,9 @@ func (d *disk) leave(free uint64) {
 	}
 }
 
-// TestRow7FullDisk: something else fills the disk. Writes are refused with an error that names it, reads go on, the node lives; once space is free
+// TestAFullDiskRefusesOnlyWrites: something else fills the disk. Writes are refused with an error that names it, reads go on, the node lives; once space is free
 // writes go on by themselves.
-func TestRow7FullDisk(t *testing.T) {
+func TestAFullDiskRefusesOnlyWrites(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()
@@ -137,9 +137,9 @@ func TestFullDiskGetsMissedWrites(t *testing.T) {
 	report(t, 7, began, "filled by others, on the coordinator: 100 of 100 writes that it missed are there once there is space")
 }
 
-// TestRow7WritesFillTheDisk: one of three disks is filled by the writes themselves. The cluster goes on at QUORUM, the node with the full disk lives and
+// TestANodeOutlivesFillingItsDisk: one of three disks is filled by the writes themselves. The cluster goes on at QUORUM, the node with the full disk lives and
 // answers reads, and nothing acknowledged is lost.
-func TestRow7WritesFillTheDisk(t *testing.T) {
+func TestANodeOutlivesFillingItsDisk(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began := begins()

@@ -31,7 +31,7 @@ func (d damage) String() string {
 	return fmt.Sprintf("bit %d of byte %d of %s flipped", d.bit%8, d.bit/8, filepath.Base(d.path))
 }
 
-// kindOfFile is what FAULTS.md calls a file of a data directory; "" are files that aren't read (options, locks).
+// kindOfFile is what the fault table calls a file of a data directory; "" are files that aren't read (options, locks).
 func kindOfFile(path string) string {
 	base := filepath.Base(path)
 	switch {
@@ -231,10 +231,10 @@ func outcome(t *testing.T, n *localcluster.Node, d damage, want []string) (verdi
 	return wrong, fmt.Sprintf("start: %v, query: %v, ended: %v, log: %s", startErr, askErr, ended, log[max(0, len(log)-1500):])
 }
 
-// TestRow8Flips: one bit of a stopped node's files is flipped, or a file is cut short. The node refuses to start, or stops when it comes upon it, and names
+// TestAFlippedBitGivesNoWrongAnswer: one bit of a stopped node's files is flipped, or a file is cut short. The node refuses to start, or stops when it comes upon it, and names
 // the file; or it answers right. A log that was cut is the exception: its end looks as it would after a power loss before a sync. With one replica, as here, nobody
-// can tell, and the node answers as of an earlier moment; the other replicas of a row know better (TestRow8Hints reads at QUORUM).
-func TestRow8Flips(t *testing.T) {
+// can tell, and the node answers as of an earlier moment; the other replicas of a row know better (TestADamagedHintStoresNoWrongValue reads at QUORUM).
+func TestAFlippedBitGivesNoWrongAnswer(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(3, 400)

@@ -38,10 +38,10 @@ func hintStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	return c, want
 }
 
-// TestRow8Hints: one bit of a hint file is flipped, or the file cut short, while all nodes are down. Afterwards the node that the hints are for holds no
+// TestADamagedHintStoresNoWrongValue: one bit of a hint file is flipped, or the file cut short, while all nodes are down. Afterwards the node that the hints are for holds no
 // row that was never written; it misses some only if the holder says that it lost hints, or kept a damaged file, or if the file was cut exactly between two
 // hints, where nothing tells that more followed; and at QUORUM every row is there.
-func TestRow8Hints(t *testing.T) {
+func TestADamagedHintStoresNoWrongValue(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	began, rounds := begins(), count(1, 100)

@@ -28,10 +28,10 @@ const (
 	foregroundRows = 10_000
 )
 
-// TestRow25MillionHints: a node is down during a million writes, then back. Requests go on at a steady rate, half reads and half writes at QUORUM through the two
+// TestAMillionHintsBarelySlowRequests: a node is down during a million writes, then back. Requests go on at a steady rate, half reads and half writes at QUORUM through the two
 // nodes that hold the hints: the p99 from the start of the node until its hints are delivered may be twice that before. A latency counts from when its
 // request was due. At hintRate, the machine this was made on (2 cores for three nodes and the client) is half idle before.
-func TestRow25MillionHints(t *testing.T) {
+func TestAMillionHintsBarelySlowRequests(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	began, writes := begins(), int64(count(1, 1_000_000))
 	c := e2e.StartCluster(t, 3)

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// perKill is how many writes are acknowledged between two kills: a million over FAULTS.md's 300.
+// perKill is how many writes are acknowledged between two kills: a million over the fault table's 300.
 const perKill = 3400
 
 // newWorkload makes a table with three replicas and a workload on it.
@@ -27,8 +27,8 @@ func newWorkload(t *testing.T, c *localcluster.Cluster) *localcluster.Workload {
 	return w
 }
 
-// TestRow1KillOne: kill -9 of one random node, again and again, under writes at QUORUM through all nodes, and under the suite of package history.
-func TestRow1KillOne(t *testing.T) {
+// TestKillingOneNodeLosesNoWrite: kill -9 of one random node, again and again, under writes at QUORUM through all nodes, and under the suite of package history.
+func TestKillingOneNodeLosesNoWrite(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(3, 300)
 	c := e2e.StartCluster(t, 4) // one more than replicas: coordinators that own nothing, too
@@ -54,8 +54,8 @@ func TestRow1KillOne(t *testing.T) {
 	report(t, 1, began, "%d kills, %d acks, %d unknown, %d lost; %s", rounds, acked, unknown, lost, suite)
 }
 
-// TestRow2KillAll: kill -9 of all nodes at once, under writes.
-func TestRow2KillAll(t *testing.T) {
+// TestKillingAllNodesLosesNoWrite: kill -9 of all nodes at once, under writes.
+func TestKillingAllNodesLosesNoWrite(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	began, rounds := begins(), count(2, 100)
 	c := e2e.StartCluster(t, 3)

@@ -1,5 +1,5 @@
 // Package faults runs the fault table (../../DESIGN.md) on real processes, under the workloads and checkers of package
-// history. The table names the test of each row. It has tests only. Start reading at TestRow1KillOne.
+// history. The table names the test of each row. It has tests only. Start reading at TestKillingOneNodeLosesNoWrite.
 package faults
 
 import (

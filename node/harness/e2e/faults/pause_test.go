@@ -10,12 +10,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// pauses are how long nodes are stopped, in turn: FAULTS.md says 1 to 60 s.
+// pauses are how long nodes are stopped, in turn: the fault table says 1 to 60 s.
 var pauses = []time.Duration{time.Second, 5 * time.Second, 20 * time.Second, 60 * time.Second, 2 * time.Second, 10 * time.Second}
 
-// TestRow14Pause stops one node (SIGSTOP) for 1 to 60 seconds while writes go on: whoever was asked through it, and whatever it answers when it wakes
+// TestAPausedNodeLosesNoWrite stops one node (SIGSTOP) for 1 to 60 seconds while writes go on: whoever was asked through it, and whatever it answers when it wakes
 // up, nothing acknowledged is lost.
-func TestRow14Pause(t *testing.T) {
+func TestAPausedNodeLosesNoWrite(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 18)

@@ -133,9 +133,9 @@ func (p *proxy) carry(from, to net.Conn) {
 	}
 }
 
-// TestRow13Delay lets everything between one node and the others take 300 ms longer each way, by proxies on its connections, in both directions. Requests
+// TestDelayedMessagesLoseNoWrite lets everything between one node and the others take 300 ms longer each way, by proxies on its connections, in both directions. Requests
 // through the others don't wait for it, and nothing is lost. (Loss, duplicates and reordering are the simulation's.)
-func TestRow13Delay(t *testing.T) {
+func TestDelayedMessagesLoseNoWrite(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	t.Parallel()
 	if !isolated(t) {

@@ -54,15 +54,15 @@ func besides(t *testing.T, row int, delay, lasts time.Duration, most float64) {
 		e2e.Millis(during), float64(during)/float64(before), failed, requests+failed, text)
 }
 
-// TestRow6DiskStalls: one node's disk syncs nothing for a minute. Ten seconds later requests through the others are as fast as before, within a factor of
+// TestAStalledDiskSlowsNoOtherNode: one node's disk syncs nothing for a minute. Ten seconds later requests through the others are as fast as before, within a factor of
 // two.
-func TestRow6DiskStalls(t *testing.T) {
+func TestAStalledDiskSlowsNoOtherNode(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	besides(t, 6, time.Minute, time.Minute+settle, 2)
 }
 
-// TestRow15SlowDisk: one node's syncs take 300 ms longer.
-func TestRow15SlowDisk(t *testing.T) {
+// TestASlowDiskBarelySlowsRequests: one node's syncs take 300 ms longer.
+func TestASlowDiskBarelySlowsRequests(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
 	besides(t, 15, 300*time.Millisecond, 2*settle, 3)
 }

@@ -135,9 +135,9 @@ func writeAtAll(n *localcluster.Node, stop <-chan struct{}) (acks []ack) {
 	return acks
 }
 
-// TestRow5SyncFails: from one moment on every fsync, or fdatasync, of a node fails. It stops within a second, it acknowledges nothing that was sent later,
+// TestAFailedSyncStopsTheNode: from one moment on every fsync, or fdatasync, of a node fails. It stops within a second, it acknowledges nothing that was sent later,
 // it is back after a restart, and nothing is lost.
-func TestRow5SyncFails(t *testing.T) {
+func TestAFailedSyncStopsTheNode(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	t.Parallel()
 	began, rounds := begins(), count(1, 20)
