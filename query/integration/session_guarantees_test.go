@@ -40,7 +40,7 @@ func TestNoLimitLosesAnUpdate(t *testing.T) {
 		value int
 	}{
 		{"no limit", new(int), 0}, {"large", &transaction.MaxRoundPartitions, 4},
-		{"owned", &transaction.MaxSharedRows, 0}, {"few reads", &transaction.MaxShownBytes, 2000},
+		{"owned", &transaction.MaxSharedRows, 0}, {"few reads", &transaction.MaxReadBytes, 2000},
 	} {
 		for _, c := range []struct{ name, before, after string }{
 			{"alone", load, "SELECT 1"},
@@ -118,16 +118,16 @@ func TestNoLimitHidesTheChangeOfALockedRow(t *testing.T) {
 		name, key, mode      string
 		lockedRows, logBytes int
 	}{
-		{"partitions", "g, 0", "UPDATE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
-		{"shared partitions", "g, 0", "SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
-		{"keys of partitions", "g, 0", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
-		{"keys of one partition", "0, g", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxLockLogBytes},
-		{"table lock", "g, 0", "UPDATE", 10, transaction.MaxLockLogBytes},
+		{"partitions", "g, 0", "UPDATE", transaction.MaxLockedRows, transaction.MaxReadBytes},
+		{"shared partitions", "g, 0", "SHARE", transaction.MaxLockedRows, transaction.MaxReadBytes},
+		{"keys of partitions", "g, 0", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxReadBytes},
+		{"keys of one partition", "0, g", "KEY SHARE", transaction.MaxLockedRows, transaction.MaxReadBytes},
+		{"table lock", "g, 0", "UPDATE", 10, transaction.MaxReadBytes},
 		{"table lock without memory", "g, 0", "UPDATE", 10, 1000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			setFor(t, &transaction.MaxLockedRows, c.lockedRows)
-			setFor(t, &transaction.MaxLockLogBytes, c.logBytes)
+			setFor(t, &transaction.MaxReadBytes, c.logBytes)
 			job := twoClients{client: connect(t, e, "d"), engine: e}
 			job.must("DROP TABLE IF EXISTS t; CREATE TABLE t (p int, c int, a int, PRIMARY KEY (p, c))")
 			job.must(fmt.Sprintf("INSERT INTO t SELECT %s, 0 FROM generate_series(1, %d) g", c.key, rows))
@@ -201,7 +201,7 @@ func TestLongListsKeepTheirElementsInOrder(t *testing.T) {
 
 // The coarser check beyond the limit refuses no transaction that has its table to itself.
 func TestManyRowsAreLoadedAndSaved(t *testing.T) {
-	setFor(t, &transaction.MaxShownBytes, 2000)
+	setFor(t, &transaction.MaxReadBytes, 2000)
 	c := connect(t, startShop(t).Nodes[0].Engine(), "shop")
 	c.must("CREATE TABLE t (k int PRIMARY KEY, a int); INSERT INTO t SELECT g, 0 FROM generate_series(1, 30) g; BEGIN")
 	for _, step := range []string{"SELECT a FROM t WHERE k = %d", "UPDATE t SET a = 1 WHERE k = %d", "UPDATE t SET a = 2 WHERE k = %d"} {

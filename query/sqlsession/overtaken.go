@@ -63,8 +63,8 @@ func (s *step) writesAndReadsOthers() bool { return s.about.Writes != nil && len
 // undoOvertaken removes an overtaken statement from the buffer, if that is possible. The statement may have made the
 // transaction forget what the client has read of its rows, so the next attempt of an UPDATE or DELETE could lose an update.
 func (t *Transaction) undoOvertaken(s *step, v *transaction.Overlay, before int64) bool {
-	guarded := !s.about.LosesUpdates && overwrites(s.plan) && slices.ContainsFunc(s.about.Writes, v.HasShown)
-	return s.about.Writes == nil || s.writesAndReadsOthers() && !guarded && t.undoStatement(before)
+	mayLose := !s.about.LosesUpdates && overwrites(s.plan) && slices.ContainsFunc(s.about.Writes, v.HasSelected)
+	return s.about.Writes == nil || s.writesAndReadsOthers() && !mayLose && t.undoStatement(before)
 }
 
 // undoStatement discards the writes after a mark, if that is possible.

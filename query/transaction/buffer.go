@@ -3,11 +3,10 @@
 // Statements run on an Overlay, which looks like the cluster with the transaction's writes applied. DESIGN.md has the rules.
 //
 // It may import query/transaction/draft, query/cql, query/wire, query/postgres and lower layers. Start reading at Buffer, then
-// overlay.go, write.go and commit.go.
+// readset.go, overlay.go, write.go and commit.go.
 package transaction
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
@@ -18,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
 	"github.com/nodedb/nodedb/coordinator/message"
-	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
@@ -65,7 +63,6 @@ const entryBytes = 256
 type Buffer struct {
 	Host
 	x       *exec.Executor
-	memory  *budget.Account
 	retried bool // an earlier attempt has had a conflict
 
 	// These parts need no lock of the Buffer, and take none.
@@ -75,8 +72,6 @@ type Buffer struct {
 	obligations obligations
 	families    families
 	ahead       writesAhead
-	shown       shownReads
-	lockLog     lockLog
 	queries     plainQueries
 
 	// gate is held shared by each write, and exclusively by those that look beyond their row, and to empty the buffer.
@@ -84,24 +79,14 @@ type Buffer struct {
 	failedSpill error // guarded by gate. It is final, because its outcome may be unknown
 	failedFlush error // likewise
 
-	mu         sync.Mutex
-	closed     bool
-	tables     map[row.StorageID]*table
-	log        []write
-	pins       []pin   // in their order
-	fenced     []fence // likewise
-	keptBytes  int     // see keptRow
-	last       int64   // the number of the last write
-	bytes      int     // of log
-	rows       int     // likewise
-	targets    int     // pinned partitions of the statements' tables
-	pinned     int     // partitions that are written or have a pinned read
-	keyBytes   int     // of the pinned partitions
-	readBytes  int     // of pinned reads and scans
-	lockBytes  int     // of row locks
-	reads      int64   // the number of the last read by key
-	scans      []scan
-	scanned    int                     // rows of scans
+	mu     sync.Mutex
+	closed bool
+	writeSet
+	reads   readSet
+	round   round
+	sharing sharing
+
+	keptBytes  int                     // see keptRow
 	forgotten  map[row.StorageID]int64 // the number of each table's first write that forgetSaved has discarded
 	spilled    map[row.StorageID]int64 // the number of each table's last write that a spill has stored
 	serial     bool                    // a statement was SERIALIZABLE
@@ -111,10 +96,19 @@ type Buffer struct {
 	forUpdate  bool                    // a row was selected FOR UPDATE
 	unbuffered bool                    // a statement has written past the buffer
 
-	marks []int64         // of the savepoints and cursors that are in use, ascending
 	large []*schema.Table // those that it writes, if it is large
+}
 
-	sharing sharing
+// writeSet is the buffered writes, and the tables and partitions that they and the pinned reads are in. It does no I/O.
+// The Buffer's mutex guards all but memory.
+type writeSet struct {
+	memory *budget.Account // of the whole transaction
+	tables map[row.StorageID]*table
+	log    []write
+	last   int64   // the number of the last write
+	bytes  int     // of log
+	rows   int     // likewise
+	marks  []int64 // of the savepoints and cursors that are in use, ascending
 }
 
 // Host is the session that runs a transaction.
@@ -129,7 +123,7 @@ type table struct {
 	*schema.Table
 	partitions tree[partition]
 	indexes    map[row.StorageID]*ownIndex
-	writes     int            // in Buffer.log
+	writes     int            // in writeSet.log
 	target     bool           // a statement may write its rows: it is not the hidden table of a constraint
 	referredBy []*schema.Link // that others had added when it was first written
 	layered                   // of a large transaction
@@ -152,28 +146,24 @@ type partition struct {
 	table *table
 	treeKey
 	headers history
-	rows    tree[ownRow]  // by clustering key
-	reads   tree[keyRead] // by keyRead.key
+	rows    tree[ownRow]     // by clustering key
+	reads   tree[pinnedRead] // by name
 	locks   map[rowLock]bool
 	// pinnedBy is the number of the next write when the partition was pinned; 0: it is not.
 	pinnedBy   int64
-	isTarget   bool     // it counts in Buffer.targets while it is pinned
+	isTarget   bool     // it counts in round.targets while it is pinned
 	run        *run     // the last one of a flush that has it
 	includedIn *outcome // the last outcome that has its writes
-}
-
-// pin records that a partition or one of its reads was pinned, so that RollBackTo visits only what it undoes.
-type pin struct {
-	number    int64 // pinnedBy
-	partition *partition
-	read      *keyRead // nil: the partition itself
 }
 
 // numbered is an element of a list that is in the order of the writes.
 type numbered interface{ at() int64 }
 
-func (p pin) at() int64   { return p.number }
-func (w write) at() int64 { return w.number }
+func (w write) at() int64      { return w.number }
+func (p *partition) at() int64 { return p.pinnedBy }
+func (r keyRead) at() int64    { return r.number }
+func (s scan) at() int64       { return s.number }
+func (f fence) at() int64      { return f.number }
 
 // firstAfter returns where the elements after a savepoint begin.
 func firstAfter[T numbered](list []T, mark int64) int {
@@ -199,10 +189,11 @@ func stampOf(number int64) int64 { return 2 * number }
 func New(x *exec.Executor, memory *budget.Pool, host Host) *Buffer {
 	b := &Buffer{
 		Host: host, snapshot: snapshot{turn: newGate()},
-		x: x, memory: memory.Open(), gate: newGate(), Schema: Schema{x: x},
-		tables: map[row.StorageID]*table{},
+		x: x, gate: newGate(), Schema: Schema{x: x},
+		writeSet: writeSet{memory: memory.Open(), tables: map[row.StorageID]*table{}},
 	}
-	b.sharing.b, b.sharing.pool, b.shown.b, b.lockLog.b, b.queries.b = b, memory, b, b, b
+	b.sharing.b, b.queries.b = b, b
+	b.reads.memory, b.reads.pool = b.memory, memory
 	b.validator = validator{cluster: x.Cluster(), seed: maphash.MakeSeed(), began: x.Cluster().Seconds(), snapshot: &b.snapshot}
 	return b
 }
@@ -219,11 +210,11 @@ func (b *Buffer) Again(memory *budget.Pool) *Buffer {
 // Close ends the transaction. A cursor that outlives it still sees its writes.
 func (b *Buffer) Close() {
 	b.snapshot.release()
-	b.shown.end(true)
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	b.closed = true
 	b.memory.Close()
+	b.mu.Unlock()
+	b.forgetSelected()
 }
 
 func (b *Buffer) isClosed() bool {
@@ -237,16 +228,6 @@ func (b *Buffer) lastWrite() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.last
-}
-
-// reset REQUIRES: mu is held.
-func (b *Buffer) reset() {
-	clear(b.tables)
-	b.ahead.forget(func(writeAhead) bool { return true })
-	b.log, b.scans, b.lockBytes, b.unordered = nil, nil, 0, false
-	b.bytes, b.rows, b.keptBytes, b.fenced = 0, 0, 0, nil
-	b.recount()
-	b.memory.Release(b.memory.Held())
 }
 
 // Pending reports whether writes wait for COMMIT.
@@ -299,30 +280,13 @@ func (b *Buffer) RollBackTo(mark int64) {
 	b.ahead.forget(func(w writeAhead) bool { return w.number > mark })
 	b.obligations.rollBackTo(mark)
 	b.families.rollBackTo(mark)
-	b.unlockAfter(mark)
-	b.lockLog.rollBackTo(mark)
-	if b.serial {
-		return
-	}
-	for _, undone := range b.pins[firstAfter(b.pins, mark):] {
-		if p, r := undone.partition, undone.read; r != nil {
-			p.reads.remove(treeKey{key: r.key})
-			b.readBytes -= r.bytes
-		} else {
-			p.pinnedBy = 0
-			b.countPinned(p, -1)
-		}
-	}
-	b.pins = cutAfter(b.pins, mark)
-	if len(b.scans) > 0 {
-		b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.number > mark })
-		b.recount()
-	}
+	b.reads.rollBackTo(mark, b.serial)
+	b.round.rollBackTo(mark, b.serial)
 }
 
 // partitions visits all partitions. REQUIRES: mu is held.
-func (b *Buffer) partitions(yield func(*partition) bool) {
-	for _, t := range b.tables {
+func (ws *writeSet) partitions(yield func(*partition) bool) {
+	for _, t := range ws.tables {
 		for p := range t.partitions.all {
 			if !yield(p) {
 				return
@@ -331,9 +295,8 @@ func (b *Buffer) partitions(yield func(*partition) bool) {
 	}
 }
 
-// dropWritesAfter REQUIRES: mu is held.
-func (b *Buffer) dropWritesAfter(mark int64) {
-	for _, w := range slices.Backward(b.log[firstAfter(b.log, mark):]) {
+func (ws *writeSet) dropWritesAfter(mark int64) {
+	for _, w := range slices.Backward(ws.log[firstAfter(ws.log, mark):]) {
 		p := w.partition
 		if w.mutation.Header != nil {
 			p.headers = p.headers[:len(p.headers)-1]
@@ -345,92 +308,46 @@ func (b *Buffer) dropWritesAfter(mark int64) {
 				p.rows.remove(treeKey{key: e.Clustering})
 			}
 		}
-		b.uncount(&w)
+		ws.uncount(&w)
 	}
-	b.log = cutAfter(b.log, mark)
+	ws.log = cutAfter(ws.log, mark)
 }
 
 // uncount frees the room of a write that leaves the log. REQUIRES: mu is held.
-func (b *Buffer) uncount(w *write) {
+func (ws *writeSet) uncount(w *write) {
 	w.partition.table.writes--
-	b.bytes, b.rows = b.bytes-committedSize(&w.mutation), b.rows-len(w.mutation.Rows)
-	b.memory.Release(cost(&w.mutation))
-}
-
-// recount REQUIRES: mu is held.
-func (b *Buffer) recount() {
-	b.pinned, b.targets, b.keyBytes, b.readBytes, b.scanned = 0, 0, 0, 0, 0
-	b.pins = nil
-	for p := range b.partitions {
-		if p.pinnedBy != 0 {
-			b.countPinned(p, 1)
-			b.pins = append(b.pins, pin{p.pinnedBy, p, nil})
-		}
-		for r := range p.reads.all {
-			if r.pinnedBy != 0 {
-				b.readBytes += r.bytes
-				b.pins = append(b.pins, pin{r.pinnedBy, p, r})
-			}
-		}
-	}
-	slices.SortFunc(b.pins, func(p, q pin) int { return cmp.Compare(p.number, q.number) })
-	for _, s := range b.scans {
-		b.scanned, b.readBytes = b.scanned+s.rows, b.readBytes+s.bytes
-	}
+	ws.bytes, ws.rows = ws.bytes-committedSize(&w.mutation), ws.rows-len(w.mutation.Rows)
+	ws.memory.Release(cost(&w.mutation))
 }
 
 func treeKeyOf(spec *storeapi.ReadSpec) treeKey { return treeKey{spec.Token, spec.Key} }
 
 // find returns nil for a partition that the transaction has not touched. REQUIRES: mu is held.
-func (b *Buffer) find(id row.StorageID, at treeKey) *partition {
-	if t := b.tables[id]; t != nil {
+func (ws *writeSet) find(id row.StorageID, at treeKey) *partition {
+	if t := ws.tables[id]; t != nil {
 		return t.partitions.get(at)
 	}
 	return nil
 }
 
-// tableOf REQUIRES: mu is held.
-func (b *Buffer) tableOf(t *schema.Table) *table {
-	if b.tables[t.Storage] == nil {
-		b.tables[t.Storage] = &table{Table: t}
+func (ws *writeSet) tableOf(t *schema.Table) *table {
+	if ws.tables[t.Storage] == nil {
+		ws.tables[t.Storage] = &table{Table: t}
 	}
-	return b.tables[t.Storage]
+	return ws.tables[t.Storage]
 }
 
 // touch returns a partition, and adds it if it is new. REQUIRES: mu is held.
-func (b *Buffer) touch(t *schema.Table, at treeKey) (*partition, error) {
-	if p := b.find(t.Storage, at); p != nil {
+func (ws *writeSet) touch(t *schema.Table, at treeKey) (*partition, error) {
+	if p := ws.find(t.Storage, at); p != nil {
 		return p, nil
 	}
-	if err := b.Charge(entryBytes + 2*len(at.key)); err != nil {
+	if err := charge(ws.memory, entryBytes+2*len(at.key)); err != nil {
 		return nil, err
 	}
-	p := &partition{table: b.tableOf(t), treeKey: treeKey{at.token, slices.Clone(at.key)}}
+	p := &partition{table: ws.tableOf(t), treeKey: treeKey{at.token, slices.Clone(at.key)}}
 	p.table.partitions.put(p.treeKey, p)
 	return p, nil
-}
-
-// pin makes a partition one that COMMIT must include. REQUIRES: mu is held.
-func (b *Buffer) pin(p *partition) error {
-	if p.pinnedBy != 0 {
-		return nil
-	}
-	most, inRound := MaxBatchPartitions, p.table.Transactional()
-	if inRound {
-		most = maxParticipants
-	}
-	switch {
-	case b.pinned >= most:
-		return overflow("write or validate at most %d partitions", most)
-	case inRound && p.table.target && b.targets >= roundPartitionLimit:
-		return overflow("write or validate at most %d partitions", roundPartitionLimit)
-	case inRound && !b.fitsRound(b.bytes, b.pinned+1, b.keyBytes+len(p.key)):
-		return tooManyBytes()
-	}
-	p.pinnedBy = b.last + 1
-	b.countPinned(p, 1)
-	b.pins = append(withRoom(b.pins, 4), pin{p.pinnedBy, p, nil})
-	return nil
 }
 
 // withRoom gives a new list a capacity that suffices for a small transaction.
@@ -441,37 +358,10 @@ func withRoom[T any](list []T, room int) []T {
 	return list
 }
 
-// countPinned counts a partition in, or for -1 out. REQUIRES: mu is held.
-func (b *Buffer) countPinned(p *partition, sign int) {
-	b.pinned, b.keyBytes = b.pinned+sign, b.keyBytes+sign*len(p.key)
-	if sign > 0 {
-		p.isTarget = p.table.target
-	}
-	if p.isTarget {
-		b.targets += sign
-	}
-}
-
-// maxParticipants leaves room for the guards of some tables in a large round.
-const maxParticipants = message.MaxLargeParticipants - message.MaxParticipants
-
-// voteBytes is an upper bound of what a round adds to the writes of a partition, beside its list of participants.
-const voteBytes = 256
-
-// fitsRound reports whether one round can commit so many bytes. Unless the round has a primary, each partition's vote lists
-// the keys of all partitions.
-func (b *Buffer) fitsRound(written, partitions, keyBytes int) bool {
-	list := partitions*txn.ParticipantBytes + keyBytes
-	lists := min(partitions*list, max(txn.MaxListBytes, 3*list))
-	return written+keyBytes+partitions*voteBytes+lists <= MaxBytes-b.lockBytes
-}
-
-func tooManyBytes() error {
-	return overflow("write at most %d bytes, counting all its partition keys once for each partition", MaxBytes)
-}
-
 // Charge reserves memory until the transaction ends.
-func (b *Buffer) Charge(bytes int) error { return plan.MemoryError(b.memory.Charge(int64(bytes))) }
+func (b *Buffer) Charge(bytes int) error { return charge(b.memory, bytes) }
+
+func charge(a *budget.Account, bytes int) error { return plan.MemoryError(a.Charge(int64(bytes))) }
 
 // cost covers a mutation, and the copies that COMMIT makes of it.
 func cost(m *row.Mutation) int64 { return int64(3*m.Size() + entryBytes*(1+len(m.Rows))) }
@@ -490,7 +380,7 @@ func (b *Buffer) add(writes []coordinator.Write, mayGrow bool) error {
 			return err
 		}
 	}
-	if mayGrow && b.large == nil && (b.targets > MaxRoundPartitions || b.rows > MaxRoundRows) {
+	if mayGrow && b.large == nil && (b.round.targets > MaxRoundPartitions || b.rows > MaxRoundRows) {
 		b.dropWritesAfter(before)
 		return overflow("write at most %d partitions and %d rows", MaxRoundPartitions, MaxRoundRows)
 	}
@@ -533,18 +423,18 @@ func (b *Buffer) addOne(w *coordinator.Write) error {
 
 // fit pins a partition, and fails unless COMMIT has room for one more write to it. REQUIRES: mu is held.
 func (b *Buffer) fit(p *partition, size, rows int) error {
-	most, inRound := MaxBytes, p.table.Transactional()
-	if !inRound {
+	most, byPaxos := MaxBytes, p.table.Transactional()
+	if !byPaxos {
 		most = min(most, int(b.x.Guardrails().BatchSizeFail))
 	}
 	if b.bytes+size > most {
 		return overflow("write at most %d bytes", most)
 	}
-	if inRound && b.rows+rows > roundRowLimit {
+	if byPaxos && b.rows+rows > roundRowLimit {
 		return overflow("write at most %d rows", roundRowLimit)
 	}
-	err := b.pin(p)
-	if err == nil && inRound && !b.fitsRound(b.bytes+size, b.pinned, b.keyBytes) {
+	err := b.round.pin(p, b.last+1, b.bytes)
+	if err == nil && byPaxos && !b.round.fits(b.bytes+size, 0, 0) {
 		return tooManyBytes()
 	}
 	return err

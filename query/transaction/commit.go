@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"slices"
 
@@ -11,12 +12,12 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
+	"github.com/nodedb/nodedb/coordinator/message"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
-	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -27,6 +28,94 @@ var parallelReads = sizes.Vary("transaction.parallelReads", 16, 1)
 
 // guardsPerTable is how many guards a table has. A writer joins one, and a scanner all: see DESIGN.md.
 const guardsPerTable = 4
+
+// maxParticipants leaves room for the guards of some tables in a large round.
+const maxParticipants = message.MaxLargeParticipants - message.MaxParticipants
+
+// voteBytes is an upper bound of what a round adds to the writes of a partition, beside its list of participants.
+const voteBytes = 256
+
+// round is the partitions that COMMIT has to include, and the room that they take. The Buffer's mutex guards it.
+type round struct {
+	pinned    []*partition // those that are written or have a pinned read, in the order of pinnedBy
+	targets   int          // how many of them are in the statements' tables
+	keyBytes  int          // of their keys
+	fenced    []fence      // the locked rows that get a tombstone, in their order
+	lockBytes int          // of those tombstones
+}
+
+// pin includes a partition before the write with a number. written is the size of the buffered writes.
+func (r *round) pin(p *partition, number int64, written int) error {
+	if p.pinnedBy != 0 {
+		return nil
+	}
+	most, byPaxos := MaxBatchPartitions, p.table.Transactional()
+	if byPaxos {
+		most = maxParticipants
+	}
+	switch {
+	case len(r.pinned) >= most:
+		return overflow("write or validate at most %d partitions", most)
+	case byPaxos && p.table.target && r.targets >= roundPartitionLimit:
+		return overflow("write or validate at most %d partitions", roundPartitionLimit)
+	case byPaxos && !r.fits(written, 1, len(p.key)):
+		return tooManyBytes()
+	}
+	p.pinnedBy = number
+	r.add(p)
+	return nil
+}
+
+func (r *round) add(p *partition) {
+	r.pinned, r.keyBytes = append(withRoom(r.pinned, 4), p), r.keyBytes+len(p.key)
+	if p.isTarget = p.table.target; p.isTarget {
+		r.targets++
+	}
+}
+
+// fits reports whether the round can commit so many bytes, with some more partitions and bytes of their keys. Unless the
+// round has a primary, each partition's vote lists the keys of all partitions.
+func (r *round) fits(written, morePartitions, moreKeyBytes int) bool {
+	partitions, keyBytes := len(r.pinned)+morePartitions, r.keyBytes+moreKeyBytes
+	list := partitions*txn.ParticipantBytes + keyBytes
+	lists := min(partitions*list, max(txn.MaxListBytes, 3*list))
+	return written+keyBytes+partitions*voteBytes+lists <= MaxBytes-r.lockBytes
+}
+
+func tooManyBytes() error {
+	return overflow("write at most %d bytes, counting all its partition keys once for each partition", MaxBytes)
+}
+
+// rollBackTo removes the locks after a savepoint. It removes the later partitions too, except under SERIALIZABLE.
+func (r *round) rollBackTo(mark int64, serializable bool) {
+	for _, f := range r.fenced[firstAfter(r.fenced, mark):] {
+		delete(f.partition.locks, f.rowLock)
+		r.lockBytes -= lockBytes + len(f.clustering)
+	}
+	r.fenced = cutAfter(r.fenced, mark)
+	if serializable {
+		return
+	}
+	first := firstAfter(r.pinned, mark)
+	for _, p := range r.pinned[first:] {
+		p.pinnedBy, r.keyBytes = 0, r.keyBytes-len(p.key)
+		if p.isTarget {
+			r.targets--
+		}
+	}
+	r.pinned = slices.Delete(r.pinned, first, len(r.pinned))
+}
+
+// recount follows the removal of partitions, or of their pins.
+func (r *round) recount(all iter.Seq[*partition]) {
+	r.pinned, r.targets, r.keyBytes = nil, 0, 0
+	for p := range all {
+		if p.pinnedBy != 0 {
+			r.add(p)
+		}
+	}
+	slices.SortFunc(r.pinned, func(p, q *partition) int { return cmp.Compare(p.pinnedBy, q.pinnedBy) })
+}
 
 // outcome is what COMMIT has to do.
 type outcome struct {
@@ -52,7 +141,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 			all = append(all, p)
 		}
 	}
-	o := &outcome{scans: b.scans, now: b.x.Cluster().Seconds()}
+	o := &outcome{scans: b.reads.roundScans(), now: b.x.Cluster().Seconds()}
 	o.writes = make([]coordinator.Write, 0, min(len(all), len(b.log)))
 	for _, p := range all {
 		m, err := p.merged(math.MaxInt64, allRows)
@@ -71,7 +160,7 @@ func (b *Buffer) outcome() (*outcome, error) {
 			return nil, leftBehind(w.partition.table)
 		}
 	}
-	o.guards = b.guards(o.writes)
+	o.guards = b.guards(o)
 	for _, p := range all {
 		if _, exists := b.Schema.current(p.table.Storage); !exists || p.pinnedBy == 0 {
 			continue
@@ -88,44 +177,28 @@ func (o *outcome) isBatch() bool { return len(o.writes) > 0 && !o.writes[0].Tabl
 
 // addChecks adds a partition's pinned reads.
 func (o *outcome) addChecks(p *partition) {
-	var reads []keyRead
-	count := 0
 	for r := range p.reads.all {
-		if r.pinnedBy == 0 {
-			continue
-		}
-		if count += len(r.window); count > limits.Items && reads != nil { // one read of a message has no more slices
-			o.checks, reads, count = append(o.checks, o.check(p, reads)), nil, len(r.window)
-		}
-		reads = append(reads, *r)
+		o.checks = withRead(o.checks, p.table.Table, &r.keyRead, o.now)
 	}
-	if reads != nil {
-		o.checks = append(o.checks, o.check(p, reads))
-	}
-}
-
-// check returns the check of some reads of a partition.
-func (o *outcome) check(p *partition, reads []keyRead) check {
-	return check{p.table.Table, p.treeKey, o.now, reads}
 }
 
 // guards returns the partitions without rows at which this transaction meets those that scan its tables, or write the
 // tables that it scans. REQUIRES: mu is held.
-func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
+func (b *Buffer) guards(o *outcome) (list []txn.Read) {
 	joined := map[row.StorageID]bool{}
 	join := func(t *table, number int) {
 		key := txn.GuardKey(number)
 		spec := storeapi.ReadSpec{Storage: t.Storage, Token: vnodes.PartitionToken(key), Key: key, Slices: union(nil)}
 		list, joined[t.Storage] = append(list, txn.Read{Table: t.Table, Spec: spec}), true
 	}
-	for _, s := range b.scans {
+	for _, s := range o.scans {
 		if t := b.tables[s.spec.Storage]; !joined[t.Storage] {
 			for number := range guardsPerTable {
 				join(t, number)
 			}
 		}
 	}
-	for _, w := range writes {
+	for _, w := range o.writes {
 		if t := b.tables[w.Mutation.Storage]; b.serial && t.target && !joined[t.Storage] {
 			join(t, int(uint64(w.Mutation.Token)%guardsPerTable))
 		}
@@ -137,7 +210,7 @@ func (b *Buffer) guards(writes []coordinator.Write) (list []txn.Read) {
 // applied or none. After any other error of transactional tables, none is. A large transaction only passes its layers to
 // its draft, whose commit decides.
 func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
-	if err := b.lockLog.validate(ctx); err != nil {
+	if err := b.validateLocked(ctx); err != nil {
 		return exec.WireError(err)
 	}
 	if b.forgetDroppedClaims(); b.Large() {
@@ -184,6 +257,31 @@ func (b *Buffer) Commit(ctx context.Context, level consistency.Level) error {
 		e.State = unknownOutcome
 	}
 	return &e
+}
+
+// validateLocked fails if a row has changed since it was locked, of those for which the round has no room.
+func (b *Buffer) validateLocked(ctx context.Context) error {
+	b.mu.Lock()
+	var groups []readGroup
+	for _, g := range b.reads.groups {
+		if g.when == beforeRound {
+			groups = append(groups, g)
+		}
+	}
+	b.mu.Unlock()
+	for _, g := range groups {
+		if _, exists := b.Schema.current(g.table.Storage); !exists {
+			continue
+		}
+		err := b.validator.validateLog(ctx, g.table, g.log)
+		if err == nil && g.whole != nil {
+			err = b.validator.rescan(ctx, g.whole)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (o *outcome) stamped(stamp int64) ([]coordinator.Write, error) {

@@ -61,7 +61,7 @@ func (b *Buffer) ValidateDropped(ctx context.Context, before *schema.Catalog) er
 			o.addChecks(p)
 		}
 	}
-	scans := slices.DeleteFunc(slices.Clone(b.scans), func(s scan) bool { return dropped[s.spec.Storage] == nil })
+	scans := slices.DeleteFunc(b.reads.roundScans(), func(s scan) bool { return dropped[s.spec.Storage] == nil })
 	b.mu.Unlock()
 	logging := slices.DeleteFunc(b.sharing.logging(), func(t *table) bool { return dropped[t.Storage] == nil })
 	if len(o.checks)+len(scans)+len(logging) == 0 {
@@ -123,8 +123,10 @@ func (b *Buffer) forget(goes func(row.StorageID) bool) {
 		return gone
 	})
 	b.ahead.forget(func(w writeAhead) bool { return b.tables[w.table.Storage] == nil })
-	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return b.tables[s.spec.Storage] == nil })
-	b.recount()
+	gone := func(id row.StorageID) bool { return b.tables[id] == nil }
+	b.reads.forget(inRound, gone)
+	b.reads.forget(atReservation, gone)
+	b.round.recount(b.partitions)
 }
 
 // forgetSaved forgets the writes to dropped tables that only ROLLBACK TO could need, before a spill.

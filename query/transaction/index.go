@@ -115,10 +115,9 @@ func (b *Buffer) indexOf(version *schema.Table, id row.StorageID) *ownIndex {
 	return x
 }
 
-// dropIndexes REQUIRES: mu is held.
-func (b *Buffer) dropIndexes(t *table) {
+func (ws *writeSet) dropIndexes(t *table) {
 	for _, x := range t.indexes {
-		b.memory.Release(int64(x.bytes))
+		ws.memory.Release(int64(x.bytes))
 	}
 	t.indexes = nil
 }
@@ -151,7 +150,7 @@ func (x *ownIndex) termsOf(r *ownRow, number int64) (terms [][]byte, known bool)
 	}
 	if x.sorted != nil && x.sorted.IsPartlyIn(cells) {
 		read := p.keptRead(x.table, window{{Start: r.clustering, End: successor(r.clustering)}})
-		if read == nil || read.pinnedBy > number { // a rollback may unlock the row, and keep the write
+		if read == nil || read.number > number { // a rollback may unlock the row, and keep the write
 			return nil, false
 		}
 		page, err := overlay(&storeapi.ReadSpec{Storage: m.Storage}, [][]byte{read.kept.page}, []row.Mutation{m}, nil, 0)

@@ -23,7 +23,7 @@ type keptRow struct {
 
 // keep keeps the page of a pinned read under an exclusive lock, if there is room. A row's lock does not cover static
 // columns. REQUIRES: mu is held.
-func (b *Buffer) keep(read *keyRead, r *coordinator.ReadRequest, page []byte) {
+func (b *Buffer) keep(read *pinnedRead, r *coordinator.ReadRequest, page []byte) {
 	t := r.Table
 	if read.kept.table != nil || b.Locks == nil || !t.Transactional() || len(t.Statics) > 0 || !isPlainRow(r) {
 		return
@@ -46,8 +46,8 @@ func isPlainRow(r *coordinator.ReadRequest) bool {
 }
 
 // keptRead returns the read that has kept a row's page, or nil.
-func (p *partition) keptRead(t *schema.Table, one window) *keyRead {
-	if read := p.read(one); read != nil && read.kept.table == t {
+func (p *partition) keptRead(t *schema.Table, one window) *pinnedRead {
+	if read := p.reads.get(treeKey{key: one.key()}); read != nil && read.kept.table == t {
 		return read
 	}
 	return nil

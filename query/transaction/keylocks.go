@@ -20,7 +20,7 @@ const maxKeySharedRows = 1024
 
 // parentLock is a lock that waits for the check of a deferred foreign key.
 type parentLock struct {
-	overlay *Overlay
+	locker  *locker
 	link    *schema.Link
 	request locks.Request
 	number  int64 // of the next write
@@ -29,7 +29,7 @@ type parentLock struct {
 func (p parentLock) at() int64 { return p.number }
 
 // LockParents implements exec.Buffered.
-func (v *Overlay) LockParents(l *schema.Link, rows []constraints.RowKey) error {
+func (v *locker) LockParents(l *schema.Link, rows []constraints.RowKey) error {
 	// FOR UPDATE in another datacenter must not miss a child that a deletion of the parent would change.
 	r := locks.Request{Locks: locksOf(l.Parent, rows), Mode: locks.Reference, Everywhere: l.OnDelete >= schema.Cascade}
 	b, ob := v.b, &v.b.obligations
@@ -52,7 +52,7 @@ func (ob *obligations) lockDeferred(ctx context.Context, all bool) error {
 		if !all && ob.defersLink(p.link) {
 			continue
 		}
-		if _, err := p.overlay.acquire(ctx, p.link.Parent, p.request); err != nil {
+		if _, err := p.locker.acquire(ctx, p.link.Parent, p.request); err != nil {
 			return err
 		}
 	}
@@ -60,12 +60,12 @@ func (ob *obligations) lockDeferred(ctx context.Context, all bool) error {
 }
 
 // LockKeys implements exec.Buffered.
-func (v *Overlay) LockKeys(t *schema.Table, rows []constraints.RowKey) error {
+func (v *locker) LockKeys(t *schema.Table, rows []constraints.RowKey) error {
 	return v.lockInDecision(t, locks.Request{Locks: locksOf(t, rows), Mode: locks.KeyChange})
 }
 
 // lockInDecision locks rows while a write is being decided.
-func (v *Overlay) lockInDecision(t *schema.Table, r locks.Request) error {
+func (v *locker) lockInDecision(t *schema.Table, r locks.Request) error {
 	lock := func(policy locks.Policy) error {
 		r.Policy = policy
 		_, err := v.acquire(v.waits, t, r)
@@ -92,9 +92,13 @@ func (v *Overlay) readKeyShared(ctx context.Context, r *coordinator.ReadRequest,
 	if err != nil {
 		return nil, err
 	}
-	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil).clone(), bytes: len(page), only: append(constraints.KeyColumns(t), row.Marker)}
-	if read.columns, err = b.validator.columnsOf(t, page, read.window); err != nil {
+	read := &keyRead{window: windowOf(&r.Spec, r.Spec.Key, nil).clone(), bytes: len(page), columns: columnDigests{}, need: shared}
+	all, err := b.validator.columnsOf(t, page, read.window)
+	if err != nil {
 		return nil, err
+	}
+	for _, c := range append(constraints.KeyColumns(t), row.Marker) {
+		read.columns[c] = all[c]
 	}
 	old := *r
 	old.Level = consistency.Quorum
@@ -133,7 +137,7 @@ func (b *Buffer) olderVersion(ctx context.Context, r *coordinator.ReadRequest, r
 	if then, now := digests[0], digests[1]; then[values] != now[values] && then[updateLocks] != now[updateLocks] {
 		return nil, conflict("another transaction has changed a row of table %s", t.FullName())
 	}
-	return page, b.validator.checkColumns(t, read, page, read.only)
+	return page, b.validator.checkColumns(t, read, page)
 }
 
 // rememberKeys has COMMIT validate a read under FOR KEY SHARE.
@@ -143,9 +147,8 @@ func (v *Overlay) rememberKeys(r *coordinator.ReadRequest, read *keyRead) error 
 			return err
 		}
 	}
-	at := treeKey{r.Spec.Token, slices.Clone(r.Spec.Key)}
-	v.b.lockLog.add(r.Table, loggedRead{treeKey: at, window: read.window, bytes: read.bytes, keys: read})
-	return nil
+	read.treeKey = treeKey{r.Spec.Token, slices.Clone(r.Spec.Key)}
+	return v.b.logRead(beforeRound, r.Table, *read)
 }
 
 // pinKeys adds such a read to the round. It stays apart from other reads of the row, which may be newer.
@@ -155,27 +158,23 @@ func (b *Buffer) pinKeys(r *coordinator.ReadRequest, read *keyRead) error {
 	if b.closed {
 		return nil
 	}
-	read.key = append([]byte("keys of "), read.window.key()...)
+	name := append([]byte("keys of "), read.window.key()...)
 	p, err := b.touch(r.Table, treeKeyOf(&r.Spec))
-	if err != nil || p.reads.get(treeKey{key: read.key}) != nil {
+	if err != nil || p.reads.get(treeKey{key: name}) != nil {
 		return err
 	}
 	if p.reads.len() >= maxKeySharedRows {
 		return overflow("validate at most %d rows of a partition under FOR KEY SHARE", maxKeySharedRows)
 	}
-	if err := b.Charge(entryBytes + 2*len(read.key) + columnBytes*len(read.columns)); err != nil {
-		return err
-	}
-	p.reads.put(treeKey{key: read.key}, read)
 	b.keyShared = true
-	return b.pinRead(p, read, shared)
+	return b.pinRead(p, &pinnedRead{keyRead: *read, name: name})
 }
 
 // keepOnlyKeys drops all checks but those of FOR KEY SHARE. A transaction that only reads is serializable at its snapshot.
 func (o *outcome) keepOnlyKeys() {
 	o.scans, o.guards = nil, nil
 	for i := range o.checks {
-		o.checks[i].reads = slices.DeleteFunc(o.checks[i].reads, func(r keyRead) bool { return r.only == nil })
+		o.checks[i].reads = slices.DeleteFunc(o.checks[i].reads, func(r keyRead) bool { return r.columns == nil })
 	}
 	o.checks = slices.DeleteFunc(o.checks, func(k check) bool { return len(k.reads) == 0 })
 }

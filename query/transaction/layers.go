@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -44,7 +43,6 @@ const maxLayers = 16
 type layered struct {
 	layers  []*layer
 	written rowFilter // of the layers
-	logged  readLog   // while it is shared
 	ranges  bool      // the transaction has deleted a range of rows, which no row lock keeps others out of
 	owned   bool      // sharing.shares has found that it is not
 
@@ -105,9 +103,8 @@ func (b *Buffer) needsGrowth(tables []*schema.Table) bool {
 	return b.large != nil && (b.isFull() || b.unlisted(tables) != nil || b.sharing.isDue())
 }
 
-// isFull REQUIRES: mu is held.
-func (b *Buffer) isFull() bool {
-	return b.bytes >= flushBytes || len(b.log) >= flushRows || b.rows >= flushRows
+func (ws *writeSet) isFull() bool {
+	return ws.bytes >= flushBytes || len(ws.log) >= flushRows || ws.rows >= flushRows
 }
 
 // grow makes the transaction large unless it is, enlists the statement's tables, and empties a full buffer.
@@ -143,8 +140,8 @@ const outcomeBytes = 1 << 10
 // large transaction needs no such row. written is one of its tables.
 func (b *Buffer) MakeRoomForOutcome(ctx context.Context, written *schema.Table) error {
 	b.mu.Lock()
-	fits := b.targets < MaxRoundPartitions && b.pinned < maxParticipants && b.rows < MaxRoundRows &&
-		b.readBytes+outcomeBytes <= MaxBytes && b.fitsRound(b.bytes+outcomeBytes, b.pinned+1, b.keyBytes+4)
+	fits := b.round.targets < MaxRoundPartitions && len(b.round.pinned) < maxParticipants && b.rows < MaxRoundRows &&
+		b.reads.pageBytes+outcomeBytes <= MaxBytes && b.round.fits(b.bytes+outcomeBytes, 1, 4)
 	b.mu.Unlock()
 	if fits || b.Large() || !written.Transactional() {
 		return nil
@@ -179,11 +176,11 @@ func (v *Overlay) lockTables(tables []*schema.Table) error {
 	defer b.mu.Unlock()
 	for _, k := range checks {
 		if p := b.find(k.Table.Storage, k.treeKey); p != nil {
-			p.reads = tree[keyRead]{}
 			p.pinnedBy, p.locks = 0, nil
 		}
 	}
-	b.recount()
+	b.reads.unpin(0, func(r *pinnedRead) bool { return r.partition.pinnedBy == 0 })
+	b.round.recount(b.partitions)
 	return nil
 }
 
@@ -196,13 +193,13 @@ type run struct {
 }
 
 // runs divides the buffered writes at the marks, as far as maxLayers allows. REQUIRES: mu is held.
-func (b *Buffer) runs() (list []*run) {
-	marks := b.marks
+func (ws *writeSet) runs() (list []*run) {
+	marks := ws.marks
 	if len(marks) > maxLayers/2 { // the oldest and the newest are most likely to be used
 		marks = slices.Concat(marks[:maxLayers/4], marks[len(marks)-maxLayers/4:])
 	}
 	open, added := map[*table]*run{}, map[*table]int{}
-	for _, w := range b.log {
+	for _, w := range ws.log {
 		t, before := w.partition.table, int64(0)
 		r := open[t]
 		if r != nil {
@@ -259,7 +256,7 @@ func (b *Buffer) flush(ctx context.Context) error {
 		b.memory.Release(cost(&w.mutation))
 	}
 	b.log, b.bytes, b.rows = b.log[:0], 0, 0
-	b.recount()
+	b.round.recount(b.partitions)
 	return nil
 }
 
@@ -276,10 +273,10 @@ func (t *table) dropFlushed() (bytes int64) {
 }
 
 // checkFlushed fails unless the layers reach up to every buffered write. REQUIRES: mu is held.
-func (b *Buffer) checkFlushed() error {
-	for i := range b.log {
-		w := &b.log[i]
-		if t := b.tables[w.mutation.Storage]; t == nil || len(t.layers) == 0 || t.layers[len(t.layers)-1].last < w.number {
+func (ws *writeSet) checkFlushed() error {
+	for i := range ws.log {
+		w := &ws.log[i]
+		if t := ws.tables[w.mutation.Storage]; t == nil || len(t.layers) == 0 || t.layers[len(t.layers)-1].last < w.number {
 			return leftBehind(w.partition.table)
 		}
 	}
@@ -357,11 +354,10 @@ func (b *Buffer) flushRun(ctx context.Context, r *run) error {
 	return b.Charge(grown)
 }
 
-// dropLayers discards the layers and the logged reads after a savepoint. REQUIRES: mu is held.
-func (b *Buffer) dropLayers(mark int64) {
-	for _, t := range b.tables {
+// dropLayers discards the layers after a savepoint. REQUIRES: mu is held.
+func (ws *writeSet) dropLayers(mark int64) {
+	for _, t := range ws.tables {
 		t.layers = slices.DeleteFunc(slices.Clone(t.layers), func(l *layer) bool { return l.first > mark })
-		b.sharing.forgetAfter(t, mark)
 	}
 }
 
@@ -502,9 +498,8 @@ func (b *Buffer) isAbsent(ctx context.Context, r *txn.Read) (bool, error) {
 
 // survey reads the next page of a table's stored rows. REQUIRES: mu is held. It is released meanwhile.
 func (b *Buffer) survey(ctx context.Context, t *table) error {
-	all := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
-	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t.Table}
-	r.Spec = storeapi.ReadSpec{Storage: t.Storage, Range: all, After: t.next, RowLimit: surveyRows, Now: b.x.Cluster().Seconds()}
+	r := &coordinator.ReadRequest{Level: consistency.Quorum, Table: t.Table, Spec: scanOfAll(t.Table, 0).spec}
+	r.Spec.After, r.Spec.RowLimit, r.Spec.Now = t.next, surveyRows, b.x.Cluster().Seconds()
 	t.surveying = true
 	b.mu.Unlock()
 	page, err := b.validator.fetch(ctx, r)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/locks"
@@ -26,12 +27,23 @@ var MaxLockedRows = 1 << 17
 
 const (
 	// The round of COMMIT validates a locked row only while the transaction has fewer than maxFencedPartitions, which
-	// leaves room for its writes. maxLockBytes bounds what the tombstones write. Further rows go to the lockLog.
+	// leaves room for its writes. maxLockBytes bounds what the tombstones write. Further rows are checked beforeRound.
 	maxFencedPartitions = roundPartitionLimit / 4
 	maxLockBytes        = 1 << 20
 	// lockBytes is what a tombstone writes beside its clustering key.
 	lockBytes = 32
 )
+
+// locker is the part of an Overlay that takes row locks. It reads no rows.
+type locker struct {
+	running
+	skipping *skipping    // nil unless it may forget the rows that it skips
+	triedAt  int64        // the mark of the locks before TryRow
+	tried    atomic.Bool  // the next decision is that of TryRow
+	keysOnly atomic.Bool  // see exec.LockRequest
+	moved    atomic.Bool  // see MissedMovedRow
+	locked   atomic.Int64 // rows that Lock was asked for
+}
 
 // rowLock is a lock of a row in some partition.
 type rowLock struct {
@@ -45,8 +57,6 @@ type fence struct {
 	partition *partition
 	number    int64 // of the next write
 }
-
-func (f fence) at() int64 { return f.number }
 
 // LockError gives an error of package locks its SQLSTATE. what names the lock. err may be nil.
 func LockError(err error, what string) error {
@@ -69,13 +79,13 @@ func LockError(err error, what string) error {
 }
 
 // locksEverywhere reports whether the statement waits for sessions of other datacenters too. That costs a trip there.
-func (v *Overlay) locksEverywhere(t *schema.Table) bool {
+func (v *locker) locksEverywhere(t *schema.Table) bool {
 	b := v.b
 	return b.Locks != nil && t.Transactional() && (v.s.Locks || b.retried || b.Locks.Service().Shared(t.Storage))
 }
 
 // LocksRows implements exec.Buffered.
-func (v *Overlay) LocksRows(t *schema.Table) bool {
+func (v *locker) LocksRows(t *schema.Table) bool {
 	return v.b.Locks != nil && t.Transactional() && !v.b.Schema.IsPrivate(t)
 }
 
@@ -87,7 +97,7 @@ func locksOf(t *schema.Table, rows []constraints.RowKey) (list []locks.Lock) {
 }
 
 // writeMode returns the mode in which the statement locks the rows that it writes in a table.
-func (v *Overlay) writeMode(t *schema.Table) locks.Mode {
+func (v *locker) writeMode(t *schema.Table) locks.Mode {
 	switch deletes := v.s.Deletes && t.Storage == v.s.Target.Storage; {
 	case v.Direct() && deletes:
 		return locks.KeyChange
@@ -100,7 +110,7 @@ func (v *Overlay) writeMode(t *schema.Table) locks.Mode {
 }
 
 // acquire locks rows of a table, unless the transaction has all of the table to itself.
-func (v *Overlay) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
+func (v *locker) acquire(ctx context.Context, t *schema.Table, r locks.Request) (skipped []int, err error) {
 	b := v.b
 	if len(r.Locks) == 0 || !v.LocksRows(t) {
 		return nil, nil
@@ -128,7 +138,7 @@ func appendLocks(list []locks.Lock, r *txn.Read) []locks.Lock {
 }
 
 // lockReads locks the rows of some reads as their Use says.
-func (v *Overlay) lockReads(reads []txn.Read, policy locks.Policy) error {
+func (v *locker) lockReads(reads []txn.Read, policy locks.Policy) error {
 	for len(reads) > 0 {
 		t, use, r := reads[0].Table, reads[0].Use, locks.Request{Mode: v.writeMode(reads[0].Table), Policy: policy}
 		r.Locks = make([]locks.Lock, 0, 2) // on the stack
@@ -149,7 +159,7 @@ func (v *Overlay) lockReads(reads []txn.Read, policy locks.Policy) error {
 }
 
 // Lock implements exec.Buffered.
-func (v *Overlay) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
+func (v *locker) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int, err error) {
 	t := r.Table
 	if r.KeysOnly {
 		v.keysOnly.Store(true)
@@ -175,7 +185,7 @@ func (v *Overlay) Lock(ctx context.Context, r *exec.LockRequest) (skipped []int,
 		if _, err := v.b.Locks.Acquire(ctx, whole); err != nil || r.Writing || !v.validatesLocked(t) {
 			return nil, LockError(err, `relation "`+t.Name+`"`)
 		}
-		return nil, v.b.lockLog.expect(ctx, t, len(r.Rows))
+		return nil, v.b.expectLocked(ctx, t, len(r.Rows))
 	}
 	if err := v.b.Charge(entryBytes * len(r.Rows)); err != nil {
 		return nil, err
@@ -193,7 +203,7 @@ func (v *Overlay) Locked(mode locks.Mode, sought bool, at *coordinator.SnapshotR
 
 // MissedMovedRow reports whether a query has failed because a row that it locked has got another primary key, and can
 // find that row by running again.
-func (v *Overlay) MissedMovedRow() bool {
+func (v *locker) MissedMovedRow() bool {
 	return v.moved.Load() && v.s.Writes == nil && !v.s.Repeatable
 }
 
@@ -224,9 +234,9 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if l.mode == locks.Share {
 		how = shared
 	}
-	inRound := l.validatesLocked(r.Table) && l.roundHasRoom(r)
+	pins := l.validatesLocked(r.Table) && l.roundHasRoom(r)
 	fetchAs := how
-	if !inRound {
+	if !pins {
 		fetchAs = forgotten
 	}
 	page, err := l.fetch(ctx, r, fetchAs)
@@ -234,16 +244,16 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 		page, err = l.pastReservation(ctx, r, page)
 	}
 	if err == nil {
-		err = l.b.shown.noteNewest(r, page, nil)
+		err = l.b.noteNewest(r, page, nil)
 	}
-	if err == nil && inRound { // also in a large transaction
+	if err == nil && pins { // also in a large transaction
 		err = l.b.noteRead(r, page, how)
 	}
 	if isOverflow(err) {
-		inRound, err = false, nil
+		pins, err = false, nil
 	}
-	if err == nil && !inRound && l.validatesLocked(r.Table) {
-		err = l.b.lockLog.addPage(r, page, how)
+	if err == nil && !pins && l.validatesLocked(r.Table) {
+		err = l.b.logPage(beforeRound, r, page, how)
 	}
 	if err == nil {
 		err = l.checkUnchanged(ctx, r, page)
@@ -251,7 +261,7 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 	if err == nil && l.mode == locks.Update {
 		err = l.watchChildren(r.Table, page)
 	}
-	if err == nil && inRound {
+	if err == nil && pins {
 		err = l.b.addLocks(r, page, l.mode)
 	}
 	if err != nil {
@@ -262,17 +272,16 @@ func (l lockedRows) read(ctx context.Context, asked *coordinator.ReadRequest) ([
 
 // validatesLocked reports whether COMMIT has to validate the rows that the statement locks in a table. Nobody else can
 // commit to a table that is read-only or private.
-func (v *Overlay) validatesLocked(t *schema.Table) bool {
+func (v *locker) validatesLocked(t *schema.Table) bool {
 	return (!v.s.Alone || v.s.Writes != nil) && !t.ReadOnly && !v.b.Schema.IsPrivate(t)
 }
 
 // roundHasRoom reports whether the round of COMMIT can validate a further locked row.
 func (v *Overlay) roundHasRoom(r *coordinator.ReadRequest) bool {
-	b, t := v.b, r.Table
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p := b.find(t.Storage, treeKeyOf(&r.Spec))
-	return b.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || b.pinned < min(maxFencedPartitions, maxParticipants/2))
+	v.b.mu.Lock()
+	defer v.b.mu.Unlock()
+	p, most := v.b.find(r.Table.Storage, treeKeyOf(&r.Spec)), min(maxFencedPartitions, maxParticipants/2)
+	return v.b.round.lockBytes < maxLockBytes && (p != nil && p.pinnedBy != 0 || len(v.b.round.pinned) < most)
 }
 
 // addLocks has COMMIT leave a tombstone in the live rows of a page.
@@ -295,19 +304,10 @@ func (b *Buffer) addLocks(r *coordinator.ReadRequest, page []byte, mode locks.Mo
 		if p.locks == nil {
 			p.locks = map[rowLock]bool{}
 		}
-		p.locks[l], b.lockBytes = true, b.lockBytes+lockBytes+len(l.clustering)
-		b.fenced = append(b.fenced, fence{l, p, b.last + 1})
+		p.locks[l], b.round.lockBytes = true, b.round.lockBytes+lockBytes+len(l.clustering)
+		b.round.fenced = append(b.round.fenced, fence{l, p, b.last + 1})
 	}
 	return nil
-}
-
-// unlockAfter drops the locks that were taken after a savepoint. REQUIRES: mu is held.
-func (b *Buffer) unlockAfter(mark int64) {
-	for _, f := range b.fenced[firstAfter(b.fenced, mark):] {
-		delete(f.partition.locks, f.rowLock)
-		b.lockBytes -= lockBytes + len(f.clustering)
-	}
-	b.fenced = cutAfter(b.fenced, mark)
 }
 
 // lockWrite returns the tombstones of a partition's locks. A row that the transaction writes needs one only after FOR

@@ -58,7 +58,7 @@ var maxNearbyReads = sizes.Vary("transaction.maxNearbyReads", 64, 1)
 func (v *Overlay) findNearby(ctx context.Context, r *coordinator.ReadRequest) ([]byte, error) {
 	b := v.b
 	b.mu.Lock()
-	full := b.pinned >= maxNearbyReads || b.large != nil
+	full := len(b.round.pinned) >= maxNearbyReads || b.large != nil
 	b.mu.Unlock()
 	first := v.s.Alone && v.finder.reads.Load() == 0 // see order
 	if full || first || r.Spec.Key == nil || !isOneRow(r) || b.retried || v.Direct() || v.strict() {

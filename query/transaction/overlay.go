@@ -46,27 +46,25 @@ type Statement struct {
 	checksDeferred bool // its reads may make the transaction large, although it has no Writes
 }
 
+// running is a statement in its transaction: the state that all parts of an Overlay share.
+type running struct {
+	b      *Buffer
+	s      Statement
+	direct atomic.Bool // its writes go past the buffer
+	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
+	waits context.Context
+}
+
 // Overlay is the cluster as one statement sees it. Its queries see the writes of earlier statements. A write that reads
 // its row first also sees those of its own statement.
 type Overlay struct {
 	exec.Cluster
-	b        *Buffer
-	s        Statement
-	snapshot int64        // the number of the last write before it
-	begun    int64        // the timestamp that earlier writes seem to have
-	direct   atomic.Bool  // its writes go past the buffer
-	finder   *finder      // nil unless its consistency level may miss a write
-	skipping *skipping    // nil unless it may forget the rows that it skips
-	triedAt  int64        // the mark of the locks before TryRow
-	tried    atomic.Bool  // the next decision is that of TryRow
-	hasRead  atomic.Bool  // before the transaction ended
-	keysOnly atomic.Bool  // see exec.LockRequest
-	moved    atomic.Bool  // see MissedMovedRow
-	locked   atomic.Int64 // rows that Lock was asked for
+	locker
+	snapshot int64       // the number of the last write before it
+	begun    int64       // the timestamp that earlier writes seem to have
+	finder   *finder     // nil unless its consistency level may miss a write
+	hasRead  atomic.Bool // before the transaction ended
 	filler   draft.Filler
-
-	// waits ends the waits for locks. The executor's requests cannot be cancelled, because they may have written.
-	waits context.Context
 }
 
 var _ exec.Buffered = (*Overlay)(nil)
@@ -187,7 +185,7 @@ func (v *Overlay) tracks(t *schema.Table) bool {
 func (v *Overlay) Unindexed(t *schema.Table) bool { return v.b.hasLayers(t) }
 
 // Direct implements exec.Buffered.
-func (v *Overlay) Direct() bool { return v.direct.Load() }
+func (v *running) Direct() bool { return v.direct.Load() }
 
 // AdmitPast implements exec.Cluster. A buffered write gets the timestamp of its COMMIT, so it is never too old.
 func (v *Overlay) AdmitPast(t *schema.Table, token vnodes.Token, oldest int64, wait bool) error {
@@ -240,8 +238,8 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 	if v.strict() && !r.Level.IsSerial() {
 		r.Level = consistency.Quorum
 	}
-	if how == shown {
-		if covered, err := v.prepareShown(ctx, r); err != nil {
+	if how == selected {
+		if covered, err := v.prepareSelect(ctx, r); err != nil {
 			return nil, err
 		} else if covered {
 			how = forgotten
@@ -260,8 +258,8 @@ func (v *Overlay) read(ctx context.Context, asked *coordinator.ReadRequest) ([]b
 // rememberKept is remember for the page of a row that the transaction has in memory.
 func (v *Overlay) rememberKept(r *coordinator.ReadRequest, page []byte) error {
 	switch v.needOf(r) {
-	case shown:
-		return v.b.shown.noteNewest(r, page, nil)
+	case selected:
+		return v.b.noteNewest(r, page, nil)
 	case queried:
 		return v.b.queries.note(r, page)
 	}
@@ -276,8 +274,8 @@ func (v *Overlay) needOf(r *coordinator.ReadRequest) need {
 		return strict
 	case v.watches(r.Table):
 		return queried
-	case r.Spec.Key != nil && v.GuardsLoads(r.Table) && !v.keysOnly.Load():
-		return shown
+	case r.Spec.Key != nil && v.PreventsLostUpdates(r.Table) && !v.keysOnly.Load():
+		return selected
 	}
 	return forgotten
 }
@@ -343,19 +341,21 @@ func (v *Overlay) fetch(ctx context.Context, r *coordinator.ReadRequest, how nee
 // remember records a stored page as its need requires.
 func (v *Overlay) remember(r *coordinator.ReadRequest, page []byte, how need) (err error) {
 	switch {
-	case how == forgotten, how == strict && v.b.comparesWhole(r.Table):
-	case how == strict && v.b.Schema.isStaged(r.Table): // nobody else has ever seen the table
+	case how == forgotten, how == strict && v.b.Schema.isStaged(r.Table): // nobody else has ever seen a staged table
+	case how == strict && v.b.comparesWhole(r, false):
 	case how == queried:
 		err = v.b.queries.note(r, page)
 	case r.Spec.Key == nil:
 		err = v.b.noteScan(r.Table, &r.Spec, page)
-	case how == shown:
-		err = v.b.shown.note(r, page)
+	case how == selected:
+		err = v.b.noteSelected(r, page)
+	case how >= shared && v.b.Large():
+		err = v.b.logPage(atReservation, r, page, how)
 	default:
-		err = v.noteRead(r, page, how)
+		err = v.b.noteRead(r, page, how)
 	}
-	if how == strict && r.Snapshot != nil && isOverflow(err) {
-		return v.b.compareWhole(r.Table)
+	if how == strict && isOverflow(err) && v.b.comparesWhole(r, true) {
+		return nil
 	}
 	return err
 }

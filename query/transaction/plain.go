@@ -165,16 +165,16 @@ func lacksLayers(t *schema.Table) bool { return t.IsCounter() || t.Series != nil
 func (b *Buffer) CheckAtomic() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.log) == 0 || b.log[0].partition.table.Transactional() || len(b.pins) == b.pinned { // no read is pinned
+	if len(b.log) == 0 || b.log[0].partition.table.Transactional() || len(b.reads.pinned) == 0 {
 		return nil
 	}
-	for _, p := range b.pins {
-		if p.read != nil && p.partition.table.Transactional() {
+	for _, r := range b.reads.pinned {
+		if r.partition.table.Transactional() {
 			return errLockedAndPlain(b.log[0].partition.table.Table)
 		}
 	}
-	read := b.pins[slices.IndexFunc(b.pins, func(p pin) bool { return p.read != nil })].partition.table.Table
-	if b.pinned > 1 {
+	read := b.reads.pinned[0].partition.table.Table
+	if len(b.round.pinned) > 1 {
 		return errReadAndWritten(read)
 	}
 	if d := b.Schema.draft.Load(); d != nil && d.Pending() { // the row that commits the draft is a further partition

@@ -2,6 +2,7 @@ package transaction
 
 import (
 	"bytes"
+	"context"
 	"slices"
 
 	"github.com/nodedb/nodedb/coordinator"
@@ -10,7 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// This file remembers what a transaction has read. validator.go tells whether it still holds.
+// This file turns the pages that a transaction reads into entries of its readSet.
 
 // maxStrictPartitions is how many partitions a transaction may have pinned before further reads under SERIALIZABLE are
 // validated by comparing their whole table.
@@ -22,48 +23,15 @@ const maxDeletedBytes = MaxBytes / 4
 // omittedBytes is about what an omitted tombstone adds to the page that COMMIT reads.
 const omittedBytes = 32
 
-// keyRead is a read of one partition.
-type keyRead struct {
-	key      []byte // that of window, unless only is set
-	window   window
-	kept     keptRow
-	digest   digest
-	unknown  row.ColumnID // see hasher.unknown
-	depends  aspect       // the last one that must not change
-	number   int64        // orders the reads
-	bytes    int
-	pinnedBy int64 // as partition.pinnedBy
-	need     need  // the highest so far
-
-	// Only under FOR KEY SHARE: COMMIT compares these of columns instead of digest.
-	only    []row.ColumnID
-	columns columnDigests
-}
-
-// scan is one page of a read of a token range.
-type scan struct {
-	table  *schema.Table
-	spec   storeapi.ReadSpec
-	stop   *row.Position
-	digest uint64
-	rows   int
-	bytes  int
-	number int64 // of the next write
-	whole  bool  // it stands for all reads of its table, and has no digest yet: see compareWhole
-}
-
-// read returns the read of a window, or nil.
-func (p *partition) read(w window) *keyRead { return p.reads.get(treeKey{key: w.key()}) }
-
 // need says how much a transaction depends on a read.
 type need uint8
 
 const (
 	// forgotten is a read that nothing depends on.
 	forgotten need = iota
-	// shown is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly:
-	// see shown.go.
-	shown
+	// selected is a query's read by key at READ COMMITTED. It matters only if the transaction then overwrites the row blindly:
+	// see lostupdate.go.
+	selected
 	// queried is a read by key of a plain table. It matters only if the transaction then writes the table: see plain.go.
 	queried
 	// sought is a read by which a write finds its row. It is pinned, so it must be validated, as are those below. The
@@ -75,7 +43,7 @@ const (
 	shared
 	// changed is the read of the rows that a write is decided from, or under FOR UPDATE.
 	changed
-	// overwritten is changed for a write that doesn't look at the row. See shownReads.check.
+	// overwritten is changed for a write that doesn't look at the row. See checkSelected.
 	overwritten
 	// deleted is changed for a range of rows, which may be of any size.
 	deleted
@@ -83,73 +51,138 @@ const (
 
 func (n need) pins() bool { return n >= sought }
 
+// keyReadOf returns the entry of a page of one partition, without its number and need. It borrows the keys of the request.
+// hasRows is false if the page stops before any row.
+func (val *validator) keyReadOf(asked *coordinator.ReadRequest, page []byte) (r keyRead, hasRows bool, err error) {
+	t, spec := asked.Table, &asked.Spec
+	c, err := val.partitionContents(spec, page, t.NextColumn)
+	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+		return r, false, err
+	}
+	r = keyRead{treeKey: treeKeyOf(spec), window: windowOf(spec, spec.Key, c.stop), bytes: len(page), unknown: t.NextColumn}
+	r.digest, r.stops = c.ofWindow(r.window), c.stop != nil
+	return r, true, nil
+}
+
 // noteRead pins a page of one partition.
 func (b *Buffer) noteRead(asked *coordinator.ReadRequest, page []byte, how need) error {
-	t, spec := asked.Table, &asked.Spec
-	c, err := b.validator.partitionContents(spec, page, t.NextColumn)
-	if err != nil || c.stop != nil && !c.stop.Done && c.stop.Clustering == nil {
+	found, hasRows, err := b.validator.keyReadOf(asked, page)
+	if !hasRows {
 		return err
 	}
-	w := windowOf(spec, spec.Key, c.stop)
-	key, found := w.key(), c.ofWindow(w)
+	t, name := asked.Table, found.window.key()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
 		return nil
 	}
-	p, err := b.touch(t, treeKeyOf(spec))
+	p, err := b.touch(t, found.treeKey)
 	if err != nil {
 		return err
 	}
-	r := p.reads.get(treeKey{key: key})
+	r := p.reads.get(treeKey{key: name})
 	switch {
 	case r == nil:
-		if err := b.Charge(entryBytes + 2*len(key)); err != nil {
+		r = &pinnedRead{name: name}
+		r.window, r.need, r.bytes = found.window.clone(), how, len(page)+omittedBytes*row.OmittedOf(page).Count
+		if err := b.pinRead(p, r); err != nil {
 			return err
 		}
-		r = &keyRead{key: key, window: w.clone(), bytes: len(page) + omittedBytes*row.OmittedOf(page).Count}
-		p.reads.put(treeKey{key: key}, r)
 	case r.need >= strict && how <= strict:
-		return b.pinRead(p, r, how)
+		return nil
 	case r.need >= strict:
-		then, err := b.validator.partitionContents(spec, page, r.unknown)
+		then, err := b.validator.partitionContents(&asked.Spec, page, r.unknown)
 		if err != nil {
 			return err
 		}
-		if !r.digest.agrees(then.ofWindow(w), r.depends) {
+		if !r.digest.agrees(then.ofWindow(found.window), r.depends) {
 			return conflict("a row of table %s that was read has changed", t.FullName())
 		}
 	}
-	b.reads++
-	r.digest, r.unknown, r.number = found, t.NextColumn, b.reads
-	if err = b.pinRead(p, r, how); err == nil && (how == changed || how == overwritten) && c.stop == nil {
-		b.keep(r, asked, page)
-	}
-	return err
-}
-
-// pinRead makes a read one that COMMIT must validate. REQUIRES: mu is held.
-func (b *Buffer) pinRead(p *partition, r *keyRead, how need) error {
-	if r.pinnedBy == 0 {
-		if how == deleted && b.readBytes+r.bytes > maxDeletedBytes {
-			return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)
-		}
-		if how == strict && (b.pinned >= maxStrictPartitions || b.readBytes+r.bytes > MaxBytes/2) ||
-			b.readBytes+r.bytes > MaxBytes {
-			return overflow("validate at most %d bytes of rows", MaxBytes)
-		}
-		if err := b.pin(p); err != nil {
-			return err
-		}
-		r.pinnedBy, b.readBytes = b.last+1, b.readBytes+r.bytes
-		b.pins = append(b.pins, pin{r.pinnedBy, p, r})
-	}
-	if r.need = max(r.need, how); how >= changed && p.table.Transactional() {
+	r.digest, r.unknown = found.digest, found.unknown
+	r.need = max(r.need, how)
+	if how >= changed && p.table.Transactional() {
 		r.depends = shareLocks
 	} else if how == shared {
 		r.depends = max(r.depends, updateLocks)
 	}
+	if (how == changed || how == overwritten) && !found.stops {
+		b.keep(r, asked, page)
+	}
 	return nil
+}
+
+// pinRead adds a read to the round, or fails with an overflow. REQUIRES: mu is held.
+func (b *Buffer) pinRead(p *partition, r *pinnedRead) error {
+	bytes := b.reads.pageBytes + r.bytes
+	if r.need == deleted && bytes > maxDeletedBytes {
+		return overflow("validate at most %d bytes of deleted rows", maxDeletedBytes)
+	}
+	if r.need == strict && (len(b.round.pinned) >= maxStrictPartitions || bytes > MaxBytes/2) || bytes > MaxBytes {
+		return overflow("validate at most %d bytes of rows", MaxBytes)
+	}
+	r.number = b.last + 1
+	if err := b.round.pin(p, r.number, b.bytes); err != nil {
+		return err
+	}
+	return b.reads.pin(p, r)
+}
+
+// logPage remembers a page of one partition that is checked beforeRound or atReservation.
+func (b *Buffer) logPage(when checkTime, asked *coordinator.ReadRequest, page []byte, how need) error {
+	r, hasRows, err := b.validator.keyReadOf(asked, page)
+	if !hasRows {
+		return err
+	}
+	r.key, r.window, r.depends = slices.Clone(r.key), r.window.clone(), shareLocks
+	if how == shared {
+		r.depends = updateLocks
+	}
+	return b.logRead(when, asked.Table, r)
+}
+
+// logRead is logPage for an entry, whose bytes it keeps.
+func (b *Buffer) logRead(when checkTime, t *schema.Table, r keyRead) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if when == atReservation {
+		b.tableOf(t)
+	}
+	r.number = b.last + 1
+	return b.reads.log(when, t, r)
+}
+
+// expectLocked comes before some rows are read under the lock of their table. If the read set has no room for them, one
+// digest of the table stands for them. Only a writer that takes no locks can change that digest.
+func (b *Buffer) expectLocked(ctx context.Context, t *schema.Table, rows int) (err error) {
+	b.mu.Lock()
+	ready := b.reads.get(beforeRound, t.Storage).whole != nil || b.reads.reserve(rows)
+	whole := scanOfAll(t, b.last+1)
+	b.mu.Unlock()
+	if ready {
+		return nil
+	}
+	if whole.digest, err = b.validator.digestOf(ctx, &whole, nil); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reads.addWhole(beforeRound, whole)
+	return nil
+}
+
+// comparesWhole reports whether COMMIT compares all of a table with the snapshot, so that a read under SERIALIZABLE needs
+// no entry. That begins when the read set is full, or when the read overflows the round.
+func (b *Buffer) comparesWhole(r *coordinator.ReadRequest, overflows bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r.Snapshot != nil && (overflows || !b.reads.hasRoom(1)) {
+		whole := scanOfAll(r.Table, 0)
+		whole.bySnapshot = true
+		b.tableOf(r.Table)
+		b.reads.addWhole(inRound, whole)
+	}
+	return b.reads.get(inRound, r.Table.Storage).whole != nil
 }
 
 // noteScan remembers a page of a token range.
@@ -170,27 +203,20 @@ func (b *Buffer) noteScan(t *schema.Table, spec *storeapi.ReadSpec, page []byte)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed || slices.ContainsFunc(b.scans, s.repeats) {
+	if b.closed {
 		return nil
-	}
-	if b.scanned+s.rows > MaxScannedRows || b.readBytes+s.bytes > MaxBytes {
-		return overflow("scan at most %d rows and %d bytes under SERIALIZABLE", MaxScannedRows, MaxBytes)
-	}
-	if err := b.Charge(2 * entryBytes); err != nil {
-		return err
 	}
 	b.tableOf(t)
 	s.number = b.last + 1
-	b.scans, b.scanned, b.readBytes = append(b.scans, s), b.scanned+s.rows, b.readBytes+s.bytes
-	return nil
+	return b.reads.addScan(s)
 }
 
-// repeats reports whether two scans have read all rows of the same range, and found the same.
+// repeats reports whether two scans of a table have read all rows of the same range, and found the same.
 func (s *scan) repeats(other scan) bool {
 	plain := func(s *scan) bool {
 		return s.spec.Match == nil && len(s.spec.Slices) == 0 && !s.spec.Reverse && s.spec.Within == nil
 	}
-	return s.digest == other.digest && s.spec.Storage == other.spec.Storage && s.spec.Range == other.spec.Range &&
+	return s.digest == other.digest && s.spec.Range == other.spec.Range &&
 		plain(s) && plain(&other) && samePosition(s.spec.After, other.spec.After) && samePosition(s.stop, other.stop)
 }
 

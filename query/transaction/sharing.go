@@ -10,8 +10,8 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/query/postgres/sqlstate"
-	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -22,17 +22,12 @@ import (
 // MaxSharedRows is how many rows a large transaction writes before it locks its tables. Only tests change it.
 var MaxSharedRows = MaxLockedRows
 
-// minSharedBytes is how much memory the logged reads may take however short of memory the node is.
-const minSharedBytes = 16 << 20
-
 // sharing is the part of a Buffer that decides which tables it shares. The Buffer's mutex guards it.
 type sharing struct {
-	b    *Buffer
-	pool *budget.Pool
+	b *Buffer
 
 	shared, owned []*schema.Table // together they are Buffer.large
 	rows          int             // that it has flushed for shared tables
-	bytes         int             // of their logged reads
 	postponed     int             // it does not try again to lock the shared tables before rows exceeds this
 	ended         bool            // it locks all tables from now on
 	overtaken     bool            // another writer has got past its row locks, so its next attempt locks the tables
@@ -61,7 +56,8 @@ func (s *sharing) owns(t *schema.Table) bool {
 // outgrown reports whether sharing would cost too much, with some rows that are about to be written.
 // REQUIRES: mu is held.
 func (s *sharing) outgrown(coming int) bool {
-	short := int64(s.bytes) > s.b.memory.Limit()/2 || s.bytes > minSharedBytes && s.pool.Crowded()
+	reads := &s.b.reads
+	short := int64(reads.loggedBytes) > s.b.memory.Limit()/2 || reads.loggedBytes > minReadBytes && reads.pool.Crowded()
 	return s.rows >= s.postponed && (short || s.rows+coming > MaxSharedRows)
 }
 
@@ -136,21 +132,17 @@ func (s *sharing) share(tables []*schema.Table) error {
 	if tables == nil {
 		return nil
 	}
-	b, bytes := s.b, 0
+	b := s.b
 	s.shared, b.large = append(s.shared, tables...), append(b.large, tables...)
-	for _, t := range b.tables {
-		if !t.Transactional() || !s.shares(t) {
-			continue
+	leaves := func(p *partition) bool { return p.table.Transactional() && s.shares(p.table) && len(p.locks) == 0 }
+	err := b.reads.moveToLogs(func(r *pinnedRead) bool { return leaves(r.partition) && r.columns == nil })
+	for p := range b.partitions {
+		if leaves(p) && p.reads.len() == 0 {
+			p.pinnedBy = 0
 		}
-		for p := range t.partitions.all {
-			if p.pinnedBy != 0 && len(p.locks) == 0 {
-				bytes += t.logged.takePinned(p)
-			}
-		}
-		slices.SortStableFunc(t.logged, func(p, q loggedRead) int { return cmp.Compare(p.number, q.number) })
 	}
-	b.recount()
-	return s.charge(bytes)
+	b.round.recount(b.partitions)
+	return err
 }
 
 // own records that the transaction has locked some tables, and validates their logged reads for the last time.
@@ -169,11 +161,10 @@ func (s *sharing) own(ctx context.Context, tables []*schema.Table) error {
 	s.shared = slices.DeleteFunc(s.shared, func(t *schema.Table) bool {
 		return slices.ContainsFunc(tables, func(locked *schema.Table) bool { return locked.Storage == t.Storage })
 	})
-	for _, t := range b.tables {
-		if !s.shares(t) && b.Schema.IsPrivate(t.Table) {
-			s.forgetAfter(t, 0)
-		}
-	}
+	b.reads.forget(atReservation, func(id row.StorageID) bool {
+		t := b.tables[id]
+		return t != nil && !s.shares(t) && b.Schema.IsPrivate(t.Table)
+	})
 	return nil
 }
 
@@ -182,55 +173,11 @@ func (s *sharing) logging() (tables []*table) {
 	s.b.mu.Lock()
 	defer s.b.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(s.b.tables)) {
-		if t := s.b.tables[id]; len(t.logged) > 0 || len(t.layers) > 0 && s.shares(t) {
+		if t := s.b.tables[id]; len(s.b.reads.get(atReservation, id).log) > 0 || len(t.layers) > 0 && s.shares(t) {
 			tables = append(tables, t)
 		}
 	}
 	return tables
-}
-
-// charge REQUIRES: mu is held.
-func (s *sharing) charge(bytes int) error {
-	s.bytes += bytes
-	return s.b.Charge(bytes)
-}
-
-// forgetAfter forgets the reads of a table after a savepoint. REQUIRES: mu is held.
-func (s *sharing) forgetAfter(t *table, mark int64) {
-	bytes := 0
-	for i := firstAfter(t.logged, mark); i < len(t.logged); i++ {
-		bytes += t.logged[i].cost()
-	}
-	s.b.memory.Release(int64(bytes))
-	if t.logged, s.bytes = cutAfter(t.logged, mark), s.bytes-bytes; len(t.logged) == 0 {
-		t.logged = nil
-	}
-}
-
-// noteRead remembers a page of one partition, in the log if a large transaction decides a write from it.
-func (v *Overlay) noteRead(r *coordinator.ReadRequest, page []byte, how need) error {
-	if how >= shared && v.b.Large() {
-		return v.b.sharing.logRead(r, page, how)
-	}
-	return v.b.noteRead(r, page, how)
-}
-
-// logRead is Buffer.noteRead for a page from which a large transaction decides its writes.
-func (s *sharing) logRead(asked *coordinator.ReadRequest, page []byte, how need) error {
-	b := s.b
-	r, hasRows, err := b.validator.loggedReadOf(asked, page, how)
-	if !hasRows {
-		return err
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t := b.tableOf(asked.Table)
-	r.number = b.last + 1
-	if len(t.logged) == cap(t.logged) { // append would copy a long log five times over.
-		t.logged = slices.Grow(t.logged, len(t.logged))
-	}
-	t.logged = append(t.logged, r)
-	return s.charge(r.cost())
 }
 
 // validate fails if a logged read of a table no longer holds. REQUIRES: no statement writes.
@@ -238,7 +185,10 @@ func (s *sharing) validate(ctx context.Context, t *table) error {
 	if _, exists := s.b.x.Cluster().Catalog().TableByStorage(t.Storage); !exists {
 		return conflict("table %s was dropped or truncated", t.FullName())
 	}
-	err := s.b.validator.validateLog(ctx, t.Table, t.logged)
+	s.b.mu.Lock()
+	reads := s.b.reads.get(atReservation, t.Storage).log
+	s.b.mu.Unlock()
+	err := s.b.validator.validateLog(ctx, t.Table, reads)
 	if IsConflict(err) {
 		s.overtaken = true
 		s.b.Locks.Service().NoteConflict(t.Storage)

@@ -97,7 +97,7 @@ func (d *decision) keep() error {
 }
 
 // UnlockSkipped ends a statement: it releases the rows that ON CONFLICT DO NOTHING has left as they are.
-func (v *Overlay) UnlockSkipped() {
+func (v *locker) UnlockSkipped() {
 	if v.skipping == nil || v.b.sharing.owns(v.s.Target) {
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/nodedb/nodedb/coordinator"
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/txn"
-	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -43,12 +42,12 @@ func (v *Overlay) Seconds() int64 {
 }
 
 // Snapshot implements exec.Buffered.
-func (v *Overlay) Snapshot(ctx context.Context) (*txn.Snapshot, error) {
+func (v *running) Snapshot(ctx context.Context) (*txn.Snapshot, error) {
 	return v.takeSnapshot(ctx, nil)
 }
 
 // takeSnapshot returns the transaction's snapshot, or nil if it needs none. first is the read that needs it, or nil.
-func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
+func (v *running) takeSnapshot(ctx context.Context, first *coordinator.ReadRequest) (*txn.Snapshot, error) {
 	if !v.s.Repeatable {
 		return nil, nil
 	}
@@ -66,7 +65,7 @@ func (v *Overlay) takeSnapshot(ctx context.Context, first *coordinator.ReadReque
 			return nil, err
 		}
 	}
-	taken, err := v.TakeSnapshot(ctx, txn.SnapshotRequest{All: true})
+	taken, err := v.b.x.Cluster().TakeSnapshot(ctx, txn.SnapshotRequest{All: true})
 	if taken != nil {
 		s.taken, s.read = taken, &coordinator.SnapshotRead{Snapshot: &taken.Snapshot}
 	}
@@ -139,10 +138,8 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 	rows := windowOf(&r.Spec, r.Spec.Key, now.stop)
 	old.Snapshot = &coordinator.SnapshotRead{Snapshot: old.Snapshot.Snapshot} // without a fallback
 	spec := storeapi.ReadSpec{Storage: r.Spec.Storage, Token: r.Spec.Token, Key: r.Spec.Key, Slices: union(rows), Now: r.Spec.Now}
-	page, err = whole(spec, func(spec storeapi.ReadSpec) ([]byte, error) {
-		old.Spec = spec
-		return v.b.validator.fetch(ctx, old)
-	})
+	old.Spec = spec
+	page, err = v.b.validator.fetchWhole(ctx, *old)
 	if err != nil {
 		return err
 	}
@@ -151,25 +148,6 @@ func (v *Overlay) checkUnchanged(ctx context.Context, r *coordinator.ReadRequest
 		return conflict("another transaction has changed a row of table %s", r.Table.FullName())
 	}
 	return err
-}
-
-// compareWhole stops remembering a table's reads under SERIALIZABLE. If the transaction writes, COMMIT compares all of the
-// table with the snapshot.
-func (b *Buffer) compareWhole(t *schema.Table) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.scans = slices.DeleteFunc(b.scans, func(s scan) bool { return s.spec.Storage == t.Storage })
-	all := storeapi.ReadSpec{Storage: t.Storage, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}}
-	b.scans = append(b.scans, scan{table: t, spec: all, whole: true})
-	b.tableOf(t)
-	b.recount()
-	return nil
-}
-
-func (b *Buffer) comparesWhole(t *schema.Table) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.scans, func(s scan) bool { return s.whole && s.spec.Storage == t.Storage })
 }
 
 // SnapshotWarning says once that a statement has read some tables, but not at the transaction's snapshot. Or it is "".

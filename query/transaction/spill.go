@@ -48,10 +48,15 @@ func (v *Overlay) spill(ctx context.Context) error {
 		b.failedSpill = rolledBack(err)
 		return b.failedSpill
 	}
-	b.shown.end(false)
+	b.forgetSelected()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.reset()
+	clear(b.tables)
+	b.ahead.forget(func(writeAhead) bool { return true })
+	b.reads.forget(inRound, everyTable)
+	b.log, b.round, b.unordered = nil, round{}, false
+	b.bytes, b.rows, b.keptBytes, b.reads.bounded = 0, 0, 0, 0
+	b.memory.Release(b.memory.Held())
 	v.direct.Store(true)
 	return nil
 }

@@ -61,7 +61,7 @@ func TestIndexScanIsValidatedWhereverItsPagesStop(t *testing.T) {
 		for again := 1; again <= 4; again++ {
 			for _, static := range []string{"old", "new"} {
 				b.validator.cluster = indexedPartition{static: static, workLimit: again}
-				err := inParallel(b.scans, func(s *scan) error { return b.validator.rescan(t.Context(), s) })
+				err := inParallel(b.reads.roundScans(), func(s *scan) error { return b.validator.rescan(t.Context(), s) })
 				if static == "old" && err != nil || static == "new" && !IsConflict(err) {
 					t.Errorf("pages of %d rows, then of %d with the %s static cell: %v", first, again, static, err)
 				}

@@ -30,12 +30,14 @@ type Buffered interface {
 	Private(t *schema.Table) bool
 	// Unindexed reports whether it has written so much to a table that each read by an index takes a scan.
 	Unindexed(t *schema.Table) bool
-	// GuardsLoads reports whether the transaction must not overwrite a change to a row that the statement loads by key.
-	GuardsLoads(t *schema.Table) bool
-	// GuardRows comes before such rows are read in another way than by their keys. at is that read's snapshot, or nil.
-	GuardRows(ctx context.Context, t *schema.Table, rows []constraints.RowKey, level consistency.Level, at *coordinator.SnapshotRead) error
-	// GuardTable is GuardRows for too many rows. It guards all rows of the table.
-	GuardTable(ctx context.Context, t *schema.Table, at *txn.Snapshot) error
+	// PreventsLostUpdates reports whether the transaction must not overwrite a change to a row that the statement selects by key.
+	PreventsLostUpdates(t *schema.Table) bool
+	// NoteSelectedRows comes before such rows are read in another way than by their keys. at is that read's snapshot, or nil.
+	NoteSelectedRows(
+		ctx context.Context, t *schema.Table, rows []constraints.RowKey, level consistency.Level, at *coordinator.SnapshotRead,
+	) error
+	// NoteSelectedTable is NoteSelectedRows for too many rows. All rows of the table then count as selected.
+	NoteSelectedTable(ctx context.Context, t *schema.Table, at *txn.Snapshot) error
 	// KeepsRows reports whether a read by key may return a row as it was when the transaction locked it.
 	KeepsRows() bool
 	// Peek reads a stored page only to have it cached. It takes no lock, and COMMIT does not validate it.

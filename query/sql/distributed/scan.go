@@ -356,7 +356,7 @@ func (q *query) tasks(x *eval.Run, node *sql.Scan) (list []task, where sql.Restr
 	q.warnings.add(node.CheckExpired(x))
 	if keys := node.Keys(x); keys != nil && fault.KeyLookup.Take() {
 		if !keys.ListsRows {
-			q.guardLoad(x, node)
+			q.noteListedKeys(x, node)
 		}
 		return q.lookupTasks(x, node, keys)
 	}
@@ -398,7 +398,7 @@ func (r ringScan) tasks(x *eval.Run) (list []task) {
 	}
 	q.preferPublished(node.Table)
 	q.pinNextToo()
-	q.guardLoad(x, node)
+	q.noteListedKeys(x, node)
 	if node.Table.View != nil { // each of its pages asks the whole ring
 		return []task{{Range: wholeRing}}
 	}
