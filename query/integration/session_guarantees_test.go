@@ -151,6 +151,27 @@ func TestNoLimitHidesTheChangeOfALockedRow(t *testing.T) {
 	}
 }
 
+// The read set has room for three reads, and the whole table stands for the others.
+func TestAFullReadSetAllowsNoWriteSkew(t *testing.T) {
+	setFor(t, &transaction.MaxReadBytes, 700)
+	e := startShop(t).Nodes[0].Engine()
+	job, other := connect(t, e, "shop"), connect(t, e, "shop")
+	other.must(`CREATE TABLE t (k int PRIMARY KEY, a int); CREATE TABLE totals (k int PRIMARY KEY, a int);
+		INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g`)
+	for _, c := range []struct {
+		read, changed int
+		want          string
+	}{{2, 9, "COMMIT"}, {6, 0, "COMMIT"}, {6, 1, "40001"}, {6, 6, "40001"}, {6, 9, "40001"}} {
+		job.must("BEGIN ISOLATION LEVEL SERIALIZABLE; SAVEPOINT s")
+		for k := range c.read {
+			job.must(fmt.Sprintf("SELECT a FROM t WHERE k = %d", k+1))
+		}
+		other.must(fmt.Sprintf("UPDATE t SET a = a + 1 WHERE k = %d", c.changed))
+		job.must("ROLLBACK TO s; INSERT INTO totals VALUES (1, 0) ON CONFLICT (k) DO UPDATE SET a = totals.a + 1")
+		job.want("COMMIT", c.want)
+	}
+}
+
 func TestRepeatableReadDeletesNoRangeThatHasChanged(t *testing.T) {
 	e := startShop(t).Nodes[0].Engine()
 	for _, first := range []string{"SELECT 1", "INSERT INTO t SELECT generate_series(10, 20), 0, 0"} { // small, and owning the table
