@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -213,10 +214,10 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	}
 	if len(m.Header) > 0 {
 		w.ended = append(w.ended, slotOf(partition))
-		e.merge(w, markerHeader, nil, m.Header)
+		e.merge(w, keys.MarkerHeader, nil, m.Header)
 		if !t.headersLogged.Load() {
 			t.headers.Store(true) // before the header is visible: readers look in the opposite order
-			_ = w.batch.Set(appendSystemKey(nil, spaceEngine, headersName(t.id)), nil, nil)
+			_ = w.batch.Set(keys.AppendSystem(nil, keys.SpaceEngine, headersName(t.id)), nil, nil)
 			w.headers = append(w.headers, t)
 		}
 	}
@@ -226,7 +227,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	for i := range m.Rows {
 		if len(m.Rows[i].Fragment) > 0 {
 			w.rows = append(w.rows, rowRef{rowHash(partition, m.Key, m.Rows[i].Clustering), w.batch.Count()})
-			e.merge(w, markerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
+			e.merge(w, keys.MarkerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
 		}
 		if s := &e.blobs.selection; len(m.Rows[i].Fragment) >= s.minBytes && s.note(t, w.prefix, &m.Rows[i]) {
 			e.blobs.sets.allow(t)
@@ -246,7 +247,7 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 	hash := xxhash.Sum64(op.Key)
 	w.stripes.add(hash)
 	perWrite := uint64(bytesPerWrite)
-	if marker == markerHeader && len(fragment) <= bytesPerRangeWrite && row.OnlyRanges(fragment) {
+	if marker == keys.MarkerHeader && len(fragment) <= bytesPerRangeWrite && row.OnlyRanges(fragment) {
 		perWrite = bytesPerRangeWrite
 	}
 	if step := e.hot.due(hash, len(fragment), perWrite); step != leaveKey {

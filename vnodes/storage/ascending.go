@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -24,7 +25,7 @@ func (e *engineCore) openAscending(from source, t *table, reads int) *ascending 
 	if reads < minAscendingReads || !fault.PointGet.Allowed() {
 		return nil
 	}
-	lower, upper := tableSpan(t.id)
+	lower, upper := keys.TableSpan(t.id)
 	before := e.doubt.glance(&e.doubt.all)
 	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // This file finds what the damage of an SSTable has destroyed, and what has to be cut out with it.
@@ -65,9 +66,9 @@ func gapsWithin(gaps []direct.Gap, bounds direct.Gap) (within []direct.Gap) {
 }
 
 // planCut has the tokens of some keys cut out.
-func (in *Integrity) planCut(d *Damage, keys direct.Gap) {
-	d.Spans, d.System = in.spansOf(keys.First, keys.Last), tableOf(keys.First) == 0
-	in.series.narrowToSeries(d, keys.First, keys.Last)
+func (in *Integrity) planCut(d *Damage, gap direct.Gap) {
+	d.Spans, d.System = in.spansOf(gap.First, gap.Last), keys.TableOf(gap.First) == 0
+	in.series.narrowToSeries(d, gap.First, gap.Last)
 }
 
 // loseKeys is planCut for keys of which any may have lost an entry.
@@ -105,7 +106,7 @@ type sparingCut struct {
 func (d *Damage) spare(spans []Span, last []byte, deletions []sstable.Span) {
 	start, end := d.Spans[0].keys().Start, d.Spans[len(d.Spans)-1].keys().End
 	if !slices.ContainsFunc(deletions, func(s sstable.Span) bool { return touch(pebble.KeyRange{Start: s.Start, End: s.End}, start, end) }) {
-		d.sparing = &sparingCut{spans, pebble.KeyRange{Start: immediateSuccessor(nil, last[:splitKey(last)]), End: end}}
+		d.sparing = &sparingCut{spans, pebble.KeyRange{Start: keys.ImmediateSuccessor(nil, last[:keys.Split(last)]), End: end}}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // manyVersions of one key take about as long to pass as a seek does.
@@ -23,7 +24,7 @@ type versionWatch struct {
 	moving bool // a backward move is under way, and was not interrupted
 	seen   int  // versions, in this move
 	key    []byte
-	limit  [storageBytes]byte
+	limit  [keys.StorageBytes]byte
 }
 
 // watchVersions prepares the iterator of a read that moves backward.
@@ -58,7 +59,7 @@ func (w *versionWatch) see(key []byte) (skip bool) {
 		w.seen, w.key = 0, append(w.key[:0], key...)
 		return false
 	}
-	w.moving, w.limit = false, [storageBytes]byte{0xFF, 0xFF, 0xFF, 0xFF}
+	w.moving, w.limit = false, [keys.StorageBytes]byte{0xFF, 0xFF, 0xFF, 0xFF}
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -21,7 +22,7 @@ func (q *jobQueue) overwriteJob(i, versions int, from int64) (key []byte) {
 		if v%16 == 15 {
 			put = b.Set
 		}
-		key = slices.Concat(appendPrefix(nil, m.Storage, m.Token, m.Key), []byte{markerRow}, m.Rows[0].Clustering)
+		key = slices.Concat(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), []byte{keys.MarkerRow}, m.Rows[0].Clustering)
 		check(q.t, put(key, m.Rows[0].Fragment, nil))
 	}
 	check(q.t, b.Commit(pebble.NoSync))

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 var (
@@ -250,7 +251,7 @@ func TestDeletedLargeRowsAreFreed(t *testing.T) {
 				b.Add(row.Cell{Column: 1, Kind: row.Tombstone, Timestamp: 1 << 40})
 				return scattered(rowMutation(testTable, fmt.Sprintf("%08d", 2*i), "c", b.Append(nil)))
 			})
-			lower, upper := tableSpan(testTable)
+			lower, upper := keys.TableSpan(testTable)
 			check(t, m.db.Compact(t.Context(), lower, upper, false))
 			time.Sleep(3 * reclaimPause)
 			m.wantAtMost("space for the live rows", float64(m.FileBytes())/(rows/2)/modelRowBytes, 1.45)

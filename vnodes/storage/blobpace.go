@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -41,7 +42,7 @@ func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
 			return err
 		}
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	if !bs.holdsChunks(id) {
 		return bs.compactor.compact(ctx, lower, upper)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -61,7 +62,7 @@ func inputsByTable(inputs []pebble.LevelInfo) map[row.StorageID]tableBytes {
 	for _, level := range inputs {
 		for i := range level.Tables {
 			f := &level.Tables[i]
-			id := tableOfBound(f.Smallest.UserKey)
+			id := keys.TableOfBound(f.Smallest.UserKey)
 			size := sizes[id]
 			size.inline += int64(f.Size)
 			references := direct.References(f)
@@ -173,7 +174,7 @@ func (s *tableSet) lastCodec(id row.StorageID) *block.CompressionProfile {
 // blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
 // it returns the end that also gives each table with references its own files.
 func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
-	plan, id := bs.plan(), tableOfBound(start)
+	plan, id := bs.plan(), keys.TableOfBound(start)
 	if plan == nil {
 		return pebble.ValueStorageLowReadLatency, end
 	}
@@ -183,11 +184,11 @@ func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePo
 	if found || s.inBlobs[id] {
 		// A blob file may never be written again, so it gets the codec of the last level at once.
 		plan.codec = *s.lastCodec(id)
-		_, upper := tableSpan(id)
+		_, upper := keys.TableSpan(id)
 		return pebble.ValueStorageDefault, earlierEnd(end, upper)
 	}
 	if next < len(plan.tables) {
-		lower, _ := tableSpan(plan.tables[next])
+		lower, _ := keys.TableSpan(plan.tables[next])
 		end = earlierEnd(end, lower)
 	}
 	return pebble.ValueStorageLowReadLatency, end

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -48,7 +49,7 @@ func laterCell(i int) row.Mutation {
 }
 
 func onlyKey(m *row.Mutation) []byte {
-	return append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow)
+	return append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), keys.MarkerRow)
 }
 
 // flushEach writes rows with Pebble's Set or Merge, so that no background job decides which of them reach a blob file.
@@ -65,7 +66,7 @@ func interleave(t *testing.T, e *Engine, files, rowsEach int) {
 	for i := range files {
 		flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, kilobyteRow)
 	}
-	lower, upper := tableSpan(testTable)
+	lower, upper := keys.TableSpan(testTable)
 	check(t, e.db.Compact(t.Context(), lower, upper, false))
 	if n := len(allBlobs(must(e.files()))); n < files {
 		t.Fatalf("%d blob files, want %d", n, files)
@@ -159,7 +160,7 @@ func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 		for i := range files {
 			flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, of)
 		}
-		lower, upper := tableSpan(testTable)
+		lower, upper := keys.TableSpan(testTable)
 		e.blobs.rewriter.want(pebble.KeyRange{Start: lower, End: upper})
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
 		reads, left := e.direct.Blobs.Reads(), len(allBlobs(must(e.files())))

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -132,7 +133,7 @@ func (bs *blobs) emptyInReserve(ctx context.Context, id row.StorageID, sparse ma
 	if err := bs.compactor.flush(ctx); err != nil {
 		return err
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	if err := bs.compactor.compactPieces(ctx, lower, upper); err != nil {
 		return err
 	}
@@ -186,7 +187,7 @@ func takeBlobs(sparse map[uint64]int64, room int64) map[uint64]bool {
 
 // sparseBlobs returns the live bytes of each blob file of a table that has more garbage than the tolerated share.
 func (bs *blobs) sparseBlobs(id row.StorageID, tolerated float64) (map[uint64]int64, error) {
-	levels, err := bs.db.SSTables(pebble.WithKeyRangeFilter(tableSpan(id)))
+	levels, err := bs.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(id)))
 	if err != nil {
 		return nil, err
 	}
@@ -248,8 +249,8 @@ func (bs *blobs) writeAgain(key []byte) error {
 		return err
 	}
 	defer bs.leave()
-	token, _, _ := parseKey(nil, key)
-	bs.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(tableOf(key), token), key: key})
+	token, _, _ := keys.Parse(nil, key)
+	bs.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(keys.TableOf(key), token), key: key})
 	return bs.verdict(nil)
 }
 
@@ -263,7 +264,7 @@ type flushedRow struct {
 // eachFlushedRow calls do for the rows in a table's files, for as long as the table exists. No iterator is open
 // meanwhile, so do may wait.
 func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
-	for from, upper := tableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
+	for from, upper := keys.TableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
 		it, err := lending(bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -119,7 +120,7 @@ func (s *blobSelection) note(t *table, prefix []byte, r *row.Entry) bool {
 	size, stride := int64(len(r.Fragment)), s.memTable/selectedShare/sampledWrites
 	after := t.large.bytes.Add(size)
 	if before := (after - size) / stride; before < sampledWrites && before != after/stride {
-		sample := largeWrite{key: slices.Concat(prefix, []byte{markerRow}, r.Clustering), bytes: len(r.Fragment)}
+		sample := largeWrite{key: slices.Concat(prefix, []byte{keys.MarkerRow}, r.Clustering), bytes: len(r.Fragment)}
 		t.large.mu.Lock()
 		t.large.samples = append(t.large.samples, sample)
 		t.large.text = append(t.large.text, r.Fragment[:min(size, int64(blockBytes)/sampledWrites)]...)
@@ -167,7 +168,7 @@ func (s *blobSelection) gains(t *table) (bool, error) {
 	if written < s.memTable/selectedShare {
 		return false, nil
 	}
-	size, err := s.db.EstimateDiskUsage(tableSpan(t.id))
+	size, err := s.db.EstimateDiskUsage(keys.TableSpan(t.id))
 	memTables := int64(size) / s.memTable
 	if err != nil || t.large.credit.settle(written, int64(size)) || memTables < selectedMemTables {
 		return false, err
@@ -198,8 +199,8 @@ func getsZstd(codec *block.CompressionProfile, data []byte) bool {
 
 // suits reports whether a write was most of its row, in a narrow partition.
 func (s *blobSelection) suits(w *largeWrite) (bool, error) {
-	prefix := w.key[:splitKey(w.key)]
-	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: appendPrefixEnd(nil, prefix)}))
+	prefix := w.key[:keys.Split(w.key)]
+	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: keys.AppendPrefixEnd(nil, prefix)}))
 	if err != nil {
 		return false, err
 	}

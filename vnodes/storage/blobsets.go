@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -102,11 +103,11 @@ func (s *blobSets) lookUpChunks(w *write) error {
 		if !ok {
 			return err
 		}
-		if kind != pebble.InternalKeyKindMerge || !w.tables.inBlobs[tableOf(key)] || w.absent[string(key)] != nil {
+		if kind != pebble.InternalKeyKindMerge || !w.tables.inBlobs[keys.TableOf(key)] || w.absent[string(key)] != nil {
 			continue
 		}
 		watch := s.hot.watch(key)
-		found, err := s.exists(w.tables.kinds.get(tableOf(key)), key)
+		found, err := s.exists(w.tables.kinds.get(keys.TableOf(key)), key)
 		if err == nil && !found {
 			w.absent[string(key)] = watch
 		} else if watch.end(); err != nil {
@@ -140,15 +141,15 @@ func (s *blobSets) setNewRows(w *write) {
 		if !ok {
 			break
 		}
-		if kind != pebble.InternalKeyKindMerge || !w.tables.kinds.get(tableOf(key)).setsRows.Load() {
+		if kind != pebble.InternalKeyKindMerge || !w.tables.kinds.get(keys.TableOf(key)).setsRows.Load() {
 			continue
 		}
 		r := batchRow{kind: &op[0], key: key, hash: xxhash.Sum64(key), bytes: len(value)}
 		s.claims.enter(r.hash)
 		w.entered = append(w.entered, r.hash)
-		if id := tableOf(key); w.chunks && w.tables.inBlobs[id] {
+		if id := keys.TableOf(key); w.chunks && w.tables.inBlobs[id] {
 			chunks = append(chunks, r)
-		} else if len(value) >= s.selection.minBytes && s.selection.has(id) && key[splitKey(key)] == markerRow {
+		} else if len(value) >= s.selection.minBytes && s.selection.has(id) && key[keys.Split(key)] == keys.MarkerRow {
 			rows = append(rows, r)
 		}
 	}
@@ -182,7 +183,7 @@ func (s *blobSets) setChunk(w *write, r batchRow) {
 		*r.kind = byte(pebble.InternalKeyKindSet)
 		return
 	}
-	w.overwritten = append(w.overwritten, tableOf(r.key))
+	w.overwritten = append(w.overwritten, keys.TableOf(r.key))
 	if watch != nil { // It may be that no write of this key has become a Set.
 		w.operands = append(w.operands, largeWrite{key: bytes.Clone(r.key), bytes: r.bytes})
 	}
@@ -229,8 +230,8 @@ func (s *blobSets) loadFilters(ctx context.Context, _ *background.Run) error {
 	defer chargeSince(ctx, time.Now())
 	source := direct.FilterSource{
 		Wanted: func(first, last []byte) bool {
-			i, _ := slices.BinarySearch(ids, tableOfBound(first))
-			return i < len(ids) && ids[i] <= tableOfBound(last) && ctx.Err() == nil
+			i, _ := slices.BinarySearch(ids, keys.TableOfBound(first))
+			return i < len(ids) && ids[i] <= keys.TableOfBound(last) && ctx.Err() == nil
 		},
 		Open: func(number uint64) (vfs.File, error) {
 			return s.fs.FS.Open(s.fs.PathJoin(s.dir, fmt.Sprintf("%06d.sst", number)))
@@ -295,7 +296,7 @@ func (s *blobSets) collapseWrite(w *largeWrite) error {
 		return err
 	}
 	defer s.leave()
-	t := s.tables.Load().kinds.get(tableOf(w.key))
+	t := s.tables.Load().kinds.get(keys.TableOf(w.key))
 	if t == nil {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // A table has about tablePieces pieces, each of one to maxPieceMemTables memtables. A compaction reaches beyond both
@@ -74,11 +75,11 @@ func (r *blobRewriter) survey(ctx context.Context) (map[row.StorageID]*blobTable
 		for i := range levels[level] {
 			task.Checkpoint()
 			f := &levels[level][i].TableInfo
-			id := tableOfBound(f.Smallest.UserKey)
+			id := keys.TableOfBound(f.Smallest.UserKey)
 			if !tables.ordinary(tables.kinds.get(id)) {
 				continue
 			}
-			_, upper := tableSpan(id)
+			_, upper := keys.TableSpan(id)
 			end := earlierEnd(append(bytes.Clone(f.Largest.UserKey), 0), upper)
 			files[id] = append(files[id], surveyedFile{
 				blobSpace: blobSpace{live: int64(f.Size)}, span: pebble.KeyRange{Start: f.Smallest.UserKey, End: end},
@@ -148,7 +149,7 @@ func inPieces(id row.StorageID, files []surveyedFile, memTable int64) *blobTable
 	slices.SortFunc(files, func(a, b surveyedFile) int { return bytes.Compare(a.span.End, b.span.End) })
 	size := min(max(t.live/tablePieces, memTable), maxPieceMemTables*memTable)
 	piece, left := &blobPiece{}, t.live
-	piece.span.Start, _ = tableSpan(id)
+	piece.span.Start, _ = keys.TableSpan(id)
 	for _, f := range files {
 		piece.add(f.blobSpace)
 		piece.span.End = f.span.End

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -145,7 +146,7 @@ func (e *Engine) Changed(id row.StorageID, since uint64, in rowkey.Interval) (li
 	c.Unlock()
 	position, known := state.positionOf(since)
 	for _, r := range replaced {
-		for _, part := range unwrap(r) {
+		for _, part := range keys.Unwrap(r) {
 			known = known && rowkey.OfTokens(part).Clip(in).Empty()
 		}
 	}
@@ -263,7 +264,7 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 		resume()
 		t.version.raiseAll()
 		s.note(t, func(c *changedRows) {
-			for _, part := range unwrap(r) {
+			for _, part := range keys.Unwrap(r) {
 				c.addTokens(part)
 			}
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // A seal is a table's changedRows, saved in the store. It lets copies of rows outlive the process without any cost for
@@ -100,7 +101,7 @@ func (s *seals) add(id row.StorageID, c *changedRows) {
 }
 
 func sealKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, sealPrefix), uint32(id))
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, sealPrefix), uint32(id))
 }
 
 // unseal precedes a write. REQUIRES: Engine.order is held shared until the write is noted.
@@ -317,11 +318,11 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 		return err
 	}
 	void := s.db.NewBatch()
-	err = s.scanSpace(spaceEngine, sealPrefix, "", func(name string, value []byte) bool {
-		if c, id := decodeSeal(value), name[len(sealPrefix):]; kept && c != nil && len(id) == storageBytes {
+	err = s.scanSpace(keys.SpaceEngine, sealPrefix, "", func(name string, value []byte) bool {
+		if c, id := decodeSeal(value), name[len(sealPrefix):]; kept && c != nil && len(id) == keys.StorageBytes {
 			s.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
 		} else {
-			_ = void.Delete(appendSystemKey(nil, spaceEngine, name), nil) // batches that are not indexed take anything
+			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
 		}
 		return true
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -132,7 +133,7 @@ func TestAReplacedRangeIsUnknownAndThenChanged(t *testing.T) {
 		t.Error("only the range must be unknown")
 	}
 	end()
-	if got := tokenRangesOf(changedSince(t, e, testTable, version)); !slices.Equal(got, unwrap(wrapping)) {
+	if got := tokenRangesOf(changedSince(t, e, testTable, version)); !slices.Equal(got, keys.Unwrap(wrapping)) {
 		t.Errorf("changed: %v", got)
 	}
 	version, in := versionNow(e), e.NewIngest(testTable, everything, 0)

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -57,7 +58,7 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if e.space.hasEighths(eighthsToRetry) {
 		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	if err := e.compactor.compact(ctx, lower, upper); err != nil {
 		return err
 	}
@@ -88,10 +89,10 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 // systemBounds divides the keys of system entries into spans, of which every second is one of storeapi.PrivateEntries.
 // No SSTable that this release writes crosses a bound.
 var systemBounds = func() [][]byte {
-	lower, upper := tableSpan(0)
+	lower, upper := keys.TableSpan(0)
 	bounds := [][]byte{lower}
 	for _, prefix := range storeapi.PrivateEntries {
-		private := entriesWith(spaceSystem, prefix)
+		private := entriesWith(keys.SpaceSystem, prefix)
 		bounds = append(bounds, private.Start, private.End)
 	}
 	return append(bounds, upper)

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -71,7 +72,7 @@ func (s singleFileFS) Open(string, ...vfs.OpenOption) (vfs.File, error) { return
 func inspectionOptions(fs vfs.FS) *pebble.Options {
 	silent := &Engine{engineCore: engineCore{logger: slog.New(slog.DiscardHandler), fatal: func(error) {}}}
 	o := &pebble.Options{
-		FS: fs, Comparer: comparer, Merger: merger, Logger: pebbleLogger{silent},
+		FS: fs, Comparer: keys.Comparer, Merger: keys.Merger, Logger: pebbleLogger{silent},
 		ReadOnly: true, DisableConsistencyCheck: true, DisableTableStats: true,
 	}
 	o.EnsureDefaults()
@@ -143,7 +144,7 @@ func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.
 		return nil, err
 	}
 	lost, err = e.Integrity.Lost()
-	ownEntries := e.scanSpace(spaceEngine, "", "", func(string, []byte) bool { return true })
+	ownEntries := e.scanSpace(keys.SpaceEngine, "", "", func(string, []byte) bool { return true })
 	// Without a flush since Open, Pebble 2.1.7 gives a checkpoint an empty manifest.
 	return lost, cmp.Or(err, ownEntries, e.Flush(ctx), e.Checkpoint(to, tables), e.Close())
 }

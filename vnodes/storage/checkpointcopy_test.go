@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -88,7 +89,7 @@ func TestCheckpointHasNoPrivateEntries(t *testing.T) {
 			check(t, e.PutSystem(storeapi.Pair{Key: name, Value: []byte(name)}))
 		}
 		check(t, e.Flush(t.Context()))
-		if lower, upper := tableSpan(0); compacted {
+		if lower, upper := keys.TableSpan(0); compacted {
 			check(t, e.db.Compact(t.Context(), lower, upper, false))
 		}
 		dir := fmt.Sprint("copy-", compacted)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // Trim reduces a copy of a checkpoint to some tables. A checkpoint has more: small tables share SSTables, the system
@@ -72,10 +73,10 @@ func sstableName(number uint64) string { return fmt.Sprintf("%06d.sst", number) 
 // The ranges ascend, and don't touch.
 func wantedKeys(tables []row.StorageID) []pebble.KeyRange {
 	ranges := []pebble.KeyRange{
-		entriesWith(spaceEngine, headersPrefix), entriesWith(spaceEngine, seriesPrefix), entriesWith(spaceSystem, lostPrefix),
+		entriesWith(keys.SpaceEngine, headersPrefix), entriesWith(keys.SpaceEngine, seriesPrefix), entriesWith(keys.SpaceSystem, lostPrefix),
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(tables))) {
-		lower, upper := tableSpan(id)
+		lower, upper := keys.TableSpan(id)
 		if last := &ranges[len(ranges)-1]; bytes.Equal(last.End, lower) {
 			last.End = upper
 		} else {
@@ -138,7 +139,7 @@ func (t *Trim) rewrite(ctx context.Context, f *direct.Table, parts []pebble.KeyR
 	f.File = f.Number
 	return true, t.Replace(sstableName(f.Number), func(to vfs.File) error {
 		w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(to), sstable.WriterOptions{
-			Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
+			Comparer: keys.Comparer, MergerName: keys.MergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
 			DisableValueBlocks: true, BlockSize: blockBytes, Compression: sstable.ZstdCompression,
 		})
 		err := eachEntryIn(r, parts, func(key pebble.InternalKey, value []byte) (more bool, _ error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -81,7 +82,7 @@ func TestTrimmedCheckpointReadsAlikeAndHasNothingElse(t *testing.T) {
 		check(t, e.Flush(t.Context()))
 	}
 	for _, id := range wanted { // These SSTables become parts of their files.
-		lower, upper := appendRangeBounds(nil, nil, id, tokenRangeOf("key25"))
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, tokenRangeOf("key25"))
 		check(t, e.db.Excise(t.Context(), pebble.KeyRange{Start: lower, End: upper}))
 	}
 	apply(t, e, insert(testTable, "alone", "c", 5, "in a file of its own"))

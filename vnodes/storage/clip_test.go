@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -221,7 +222,7 @@ func TestHeaderCacheIsBounded(t *testing.T) {
 	var prefix []byte
 	for i := range 20 {
 		m.Key = []byte(uint32Key(i))
-		prefix = appendPrefix(nil, m.Storage, m.Token, m.Key)
+		prefix = keys.AppendPrefix(nil, m.Storage, m.Token, m.Key)
 		c.admit(prefix)
 		c.update(c.find(prefix), large, 0)
 	}
@@ -269,7 +270,7 @@ func TestSeekForFirstRowLoadsNoHeaderBlock(t *testing.T) {
 	apply(t, e, m, insert(testTable, "p", uint32Key(1), 1, "v"))
 	check(t, e.Flush(t.Context()))
 	it := must(e.db.NewIter(nil))
-	found := it.SeekPrefixGE(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow))
+	found := it.SeekPrefixGE(append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), keys.MarkerRow))
 	if loaded := it.Stats().InternalStats.BlockBytes; !found || int(loaded) > blockBytes {
 		t.Errorf("found a row: %v, in blocks of %d bytes", found, loaded)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -40,7 +41,7 @@ func withTenfoldStore(t *testing.T, rowBytes, rowsEach int, shrink int64, test f
 		// A store of 5 GiB has about an eighth above its last level. Levels that are to scale would take long to fill.
 		old := s.rows - s.rows/8
 		if s.load(0, old); !s.blobs.selection.has(testTable) {
-			lower, upper := tableSpan(testTable)
+			lower, upper := keys.TableSpan(testTable)
 			check(t, s.db.Compact(t.Context(), lower, upper, false))
 		}
 		s.load(old, s.rows)

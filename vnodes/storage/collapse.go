@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // collapseRead is hit between the read and the write of a collapse; an error gives the collapse up.
@@ -135,7 +136,7 @@ func (e *engineCore) readAsSet(k *hotKey, b *pebble.Batch) (size int, err error)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return 0, nil
 	} else if err != nil {
-		return 0, e.readError(fmt.Sprintf("read the key %v to merge its updates", keyFormatter(k.key)), err)
+		return 0, e.readError(fmt.Sprintf("read the key %v to merge its updates", keys.Formatter(k.key)), err)
 	}
 	if k.step != lookAtSize {
 		_ = b.Set(k.key, value, nil) // fails only for indexed batches

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
@@ -108,22 +109,22 @@ func (s *tableSet) setCodecs(old *tableSet, change *TableChange, former []*index
 
 // span begins files at a key, and gives the key at which they have to end; nil: none. Tables with their level's codec share files.
 func (c *compression) span(s *tableSet, start []byte) (end []byte) {
-	var padded [storageBytes]byte // Pebble shortens keys that it splits at
+	var padded [keys.StorageBytes]byte // Pebble shortens keys that it splits at
 	copy(padded[:], start)
-	id := tableOf(padded[:])
-	if t := s.kinds.get(id); t != nil && t.series != nil && len(start) >= storageBytes {
+	id := keys.TableOf(padded[:])
+	if t := s.kinds.get(id); t != nil && t.series != nil && len(start) >= keys.StorageBytes {
 		return c.seriesSpan(s, id, start)
 	}
-	if lower, upper := tableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
+	if lower, upper := keys.TableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
 		c.writing.Store(direct.Job(), s.codecs[id])
 		return upper
 	}
-	c.writing.Store(direct.Job(), c.blobs.keysCodec(s, tableOfBound(start)))
+	c.writing.Store(direct.Job(), c.blobs.keysCodec(s, keys.TableOfBound(start)))
 	if id == 0 {
 		// System entries have files of their own: damage to rows can be repaired, to votes not.
 		end = systemBounds[1+slices.IndexFunc(systemBounds[1:], func(bound []byte) bool { return bytes.Compare(bound, start) > 0 })]
 	} else if next, _ := slices.BinarySearch(s.coded, id); next < len(s.coded) {
-		end, _ = tableSpan(s.coded[next])
+		end, _ = keys.TableSpan(s.coded[next])
 	}
 	return end
 }
@@ -135,7 +136,7 @@ func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (e
 	if end = appendArea(nil, id, areaLog+1); bytes.Compare(start, end) < 0 {
 		codec = block.NoCompression
 	} else if end = appendArea(nil, id, firstPeriod); bytes.Compare(start, end) >= 0 {
-		_, end = tableSpan(id)
+		_, end = keys.TableSpan(id)
 	}
 	c.writing.Store(direct.Job(), codec)
 	return end
@@ -224,7 +225,7 @@ func (c *compression) rewriteStale(ctx context.Context, id row.StorageID, touch 
 
 // staleFiles gives the table's part of each file that has another codec than the table, by their first keys.
 func (c *compression) staleFiles(id row.StorageID) (spans []pebble.KeyRange, err error) {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties())
 	want := c.tables.Load().codecs[id]
 	var stale []pebble.SSTableInfo
@@ -267,9 +268,9 @@ func (c *compression) touchEntries(x *index, span pebble.KeyRange) error {
 	var key []byte
 	switch {
 	case x.Place != nil && it.First(): // the end of the view's first partition
-		key = append(bytes.Clone(it.Key()[:splitKey(it.Key())]), markerEnd)
+		key = append(bytes.Clone(it.Key()[:keys.Split(it.Key())]), keys.MarkerEnd)
 	case x.Place == nil && it.Last(): // the last entry, cut before its partition key
-		if cut := splitKey(it.Key()) + 1 + tokenBytes; cut < len(it.Key()) {
+		if cut := keys.Split(it.Key()) + 1 + keys.TokenBytes; cut < len(it.Key()) {
 			key = bytes.Clone(it.Key()[:cut])
 		}
 	}
@@ -290,7 +291,7 @@ func (c *compression) touch(span pebble.KeyRange) error {
 		return err
 	}
 	if it.First() {
-		if t := c.tables.Load().kinds.get(tableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
+		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
 			return errors.Join(c.series.touchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.

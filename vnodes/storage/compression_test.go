@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -84,7 +85,7 @@ func expectCodec(t *testing.T, e *Engine, want string, ids ...row.StorageID) {
 	t.Helper()
 	for _, id := range ids {
 		var names []string
-		for _, f := range slices.Concat(must(e.db.SSTables(pebble.WithKeyRangeFilter(tableSpan(id)), pebble.WithProperties()))...) {
+		for _, f := range slices.Concat(must(e.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(id)), pebble.WithProperties()))...) {
 			names = append(names, f.Properties.CompressionName)
 		}
 		if !slices.Equal(slices.Compact(names), []string{want}) {
@@ -148,7 +149,7 @@ func TestCompactLeavesNoFileWithAWeakerCodec(t *testing.T) {
 		check(t, errors.Join(p.Add(proseRows()), p.Finish(), p.Commit()))
 		expectCodec(t, e, "Fastest", ids...)
 		keys := func() (list []string) {
-			lower, _ := tableSpan(testTable)
+			lower, _ := keys.TableSpan(testTable)
 			it := must(e.db.NewIter(&pebble.IterOptions{LowerBound: lower}))
 			for it.First(); it.Valid(); it.Next() {
 				list = append(list, string(it.Key()))
@@ -174,8 +175,8 @@ func TestAlteredCompressionRewritesTheFiles(t *testing.T) {
 		defer func() { check(t, e.Close()) }()
 		check(t, e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, 9: OnDisk}, 10))
 		writeProse(t, e, testTable, 9)
-		lower, _ := tableSpan(testTable)
-		_, upper := tableSpan(9)
+		lower, _ := keys.TableSpan(testTable)
+		_, upper := keys.TableSpan(9)
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
 		spec := storeapi.ReadSpec{Storage: testTable, Range: everything}
 		rows, sizes := readAll(t, e, spec), map[TableKind]uint64{}

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
-	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // Tables share SSTables and blocks. So that a damaged block concerns only its own tables, each SSTable lists its tables
@@ -29,19 +29,12 @@ type contents []tableContents
 
 // add counts a key. Keys must ascend.
 func (c *contents) add(key []byte) {
-	id, token := tableOfBound(key), tokenOfBound(key)
+	id, token := keys.TableOfBound(key), keys.TokenOfBound(key)
 	if n := len(*c); n == 0 || (*c)[n-1].Storage != id {
 		*c = append(*c, tableContents{Span: Span{Storage: id, First: token}})
 	}
 	last := &(*c)[len(*c)-1]
 	last.Last, last.Entries = token, last.Entries+1
-}
-
-// tokenOfBound returns the token of a key or a bound. Padding a short one keeps the order.
-func tokenOfBound(key []byte) vnodes.Token {
-	var padded [fixedBytes]byte
-	copy(padded[:], key)
-	return vnodes.Token(binary.BigEndian.Uint64(padded[storageBytes:]) ^ signBit)
 }
 
 func decodeContents(property string) (c contents, ok bool) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -259,7 +260,7 @@ func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
 	e.doubt.beginAll()
 	defer e.doubt.endAll()
 	defer e.hot.lockAll()()
-	if s := e.tables.Load().kinds.get(tableOf(only.Start)); s != nil && s.series != nil {
+	if s := e.tables.Load().kinds.get(keys.TableOf(only.Start)); s != nil && s.series != nil {
 		s.series.mu.Lock()
 		defer s.series.mu.Unlock()
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -21,13 +22,13 @@ func wholeTable(id row.StorageID) Span { return Span{id, vnodes.MinToken, vnodes
 // spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
 // tokens: its keys are ordered by window first, and its log not by token at all.
 func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
-	for id := max(1, tableOf(first)); id <= tableOf(last); id++ {
+	for id := max(1, keys.TableOf(first)); id <= keys.TableOf(last); id++ {
 		s := wholeTable(id)
-		if id == tableOf(first) && !in.series.has(id) {
-			s.First = tokenOfBound(first)
+		if id == keys.TableOf(first) && !in.series.has(id) {
+			s.First = keys.TokenOfBound(first)
 		}
-		if id == tableOf(last) && !in.series.has(id) {
-			s.Last = tokenOfBound(last)
+		if id == keys.TableOf(last) && !in.series.has(id) {
+			s.Last = keys.TokenOfBound(last)
 		}
 		spans = append(spans, s)
 	}
@@ -35,12 +36,12 @@ func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
 }
 
 func (s Span) keys() (r pebble.KeyRange) {
-	r.Start, r.End = tableSpan(s.Storage)
+	r.Start, r.End = keys.TableSpan(s.Storage)
 	if s.First != vnodes.MinToken {
-		r.Start = appendToken(nil, s.Storage, s.First)
+		r.Start = keys.AppendToken(nil, s.Storage, s.First)
 	}
 	if s.Last != vnodes.MaxToken {
-		r.End = appendToken(nil, s.Storage, s.Last+1)
+		r.End = keys.AppendToken(nil, s.Storage, s.Last+1)
 	}
 	return r
 }
@@ -51,7 +52,7 @@ func (s Span) includes(part Span) bool {
 
 // Within gives the ranges, none of which wraps, that a span has in common with one.
 func (s Span) Within(r vnodes.Range) (common []vnodes.Range) {
-	for _, part := range unwrap(r) {
+	for _, part := range keys.Unwrap(r) {
 		if first, last := max(s.First, part.Start+1), min(s.Last, part.End); first <= last {
 			part, _ = part.Overlap(vnodes.Range{Start: first - 1, End: last})
 			common = append(common, part)

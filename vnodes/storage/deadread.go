@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -99,7 +100,7 @@ func (r *reader) prepareSkipping() {
 		return
 	}
 	if s.Key != nil && o.view.runs.hasRowsOf(r.prefix) {
-		r.disk.fence = append(bytes.Clone(r.prefix), markerRow)
+		r.disk.fence = append(bytes.Clone(r.prefix), keys.MarkerRow)
 	}
 	if !o.skips {
 		return
@@ -140,7 +141,7 @@ func (r *reader) readSkipping() error {
 			if !r.ok || !bytes.HasPrefix(r.cur.key(), r.prefix) {
 				return nil
 			}
-			if rest := r.cur.key()[len(r.prefix):]; len(rest) == 1 && rest[0] == markerRow {
+			if rest := r.cur.key()[len(r.prefix):]; len(rest) == 1 && rest[0] == keys.MarkerRow {
 				_, err := r.row(rest[1:])
 				return err
 			}
@@ -169,12 +170,12 @@ func (r *reader) readSkipping() error {
 
 func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	rows := &r.dead.rows
-	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), s.Start...)
+	r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), s.Start...)
 	n := len(r.seek)
 	if s.End == nil {
-		r.seek = appendPrefixEnd(r.seek, r.prefix)
+		r.seek = keys.AppendPrefixEnd(r.seek, r.prefix)
 	} else {
-		r.seek = append(append(append(r.seek, r.prefix...), markerRow), s.End...)
+		r.seek = append(append(append(r.seek, r.prefix...), keys.MarkerRow), s.End...)
 	}
 	if rows.start(r.seek[:n], r.seek[n:]); r.spec.Key == nil {
 		rows.newSteps() // they were in other partitions
@@ -187,7 +188,7 @@ func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	})
 	for ; rows.inside; r.ok = rows.move(rows.step) {
 		key := r.cur.key()
-		if key[len(r.prefix)] != markerRow {
+		if key[len(r.prefix)] != keys.MarkerRow {
 			return true, unknownMarker(key)
 		}
 		if done, err = r.row(key[len(r.prefix)+1:]); done || err != nil || s.IsPoint() {

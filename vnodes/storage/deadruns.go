@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // runLevel says of which units a run consists.
@@ -62,7 +63,7 @@ func removalOf(from, to []byte) keyChange { return keyChange{from, to, true, row
 // deletedSpan returns a span that has all rows which a header covers. ok is false if it covers none.
 func deletedSpan(prefix, header []byte) (from, to []byte, ok bool) {
 	h, err := row.DecodeHeader(header)
-	from, to = slices.Concat(prefix, []byte{markerRow}), appendPrefixEnd(nil, prefix)
+	from, to = slices.Concat(prefix, []byte{keys.MarkerRow}), keys.AppendPrefixEnd(nil, prefix)
 	if err != nil || h.Deletion != row.NoDeletion {
 		return from, to, true
 	}
@@ -81,8 +82,8 @@ func (c *keyChange) applyTo(l *runList, level runLevel) {
 	case c.removes:
 		l.dropDue(c.from, c.to, c.horizon)
 	case level == ofPartitions:
-		prefix := c.from[:splitKey(c.from)]
-		l.cut(prefix, appendPrefixEnd(nil, prefix))
+		prefix := c.from[:keys.Split(c.from)]
+		l.cut(prefix, keys.AppendPrefixEnd(nil, prefix))
 	default:
 		l.cut(c.from, c.to)
 	}
@@ -181,7 +182,7 @@ func (d *deadRuns) find(level runLevel, from, to []byte, last bool, usable func(
 // hasRowsOf reports whether a partition has any run of rows.
 func (d *deadRuns) hasRowsOf(prefix []byte) bool {
 	var room [64]byte
-	return d.find(ofEntries, prefix, appendPrefixEnd(room[:0], prefix), false, func(*deadRun) bool { return true }) != nil
+	return d.find(ofEntries, prefix, keys.AppendPrefixEnd(room[:0], prefix), false, func(*deadRun) bool { return true }) != nil
 }
 
 func (d *deadRuns) retire() {

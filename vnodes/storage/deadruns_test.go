@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -122,7 +123,7 @@ func (q *jobQueue) costs(kind string, dead int) (steps [3]uint64) {
 		b := q.e.db.NewBatch()
 		for i := range dead {
 			m := q.job("live", i, 1)
-			check(q.t, b.Delete(slices.Concat(appendPrefix(nil, testTable, m.Token, m.Key), []byte{markerRow}, m.Rows[0].Clustering), nil))
+			check(q.t, b.Delete(slices.Concat(keys.AppendPrefix(nil, testTable, m.Token, m.Key), []byte{keys.MarkerRow}, m.Rows[0].Clustering), nil))
 		}
 		check(q.t, b.Commit(nil))
 	}

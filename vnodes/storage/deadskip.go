@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // publishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
@@ -86,8 +87,8 @@ func (s *skipper) lookFrom(boundary []byte) {
 // boundary appends the lower or upper boundary of the unit that contains a key.
 func (s *skipper) boundary(dst, key []byte, upper bool) []byte {
 	if s.level == ofPartitions {
-		if key = key[:splitKey(key)]; upper {
-			return appendPrefixEnd(dst, key)
+		if key = key[:keys.Split(key)]; upper {
+			return keys.AppendPrefixEnd(dst, key)
 		}
 	}
 	if dst = append(dst, key...); upper {
@@ -247,7 +248,7 @@ func (c *entryCursor) first(from, to []byte) bool {
 		to = c.upper
 	}
 	seek := func() bool {
-		switch n := splitKey(from); {
+		switch n := keys.Split(from); {
 		case c.skip.backward:
 			return c.seekLT(to)
 		case n < len(from) && bytes.HasPrefix(to, from[:n]): // one term, for which SSTables have bloom filters

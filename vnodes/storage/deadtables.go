@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 var (
@@ -155,12 +156,12 @@ func (t *deadTables) beginBatch(b *pebble.Batch) (p pendingChanges) {
 		if !ok {
 			return p
 		}
-		runs := all[tableOfBound(key)]
+		runs := all[keys.TableOfBound(key)]
 		if runs == nil {
 			continue
 		}
 		p = p.with(runs, writeOf(key))
-		if n := splitKey(key); n < len(key) && key[n] == markerHeader {
+		if n := keys.Split(key); n < len(key) && key[n] == keys.MarkerHeader {
 			if from, to, ok := deletedSpan(key[:n], value); ok {
 				p = p.with(runs, removalOf(from, to))
 			}
@@ -170,7 +171,7 @@ func (t *deadTables) beginBatch(b *pebble.Batch) (p pendingChanges) {
 
 // beginRemoval precedes the deletion of an index entry. REQUIRES: a stripe is held until it is visible.
 func (t *deadTables) beginRemoval(key []byte) (p pendingChanges) {
-	if runs := t.all()[tableOf(key)]; runs != nil {
+	if runs := t.all()[keys.TableOf(key)]; runs != nil {
 		c := writeOf(key)
 		return p.with(runs, removalOf(c.from, c.to))
 	}
@@ -188,7 +189,7 @@ func (t *deadTables) beginHiding(id row.StorageID, was, next *row.Purge) (end fu
 	var p pendingChanges
 	if was.Below(next) {
 		c := keyChange{removes: true, horizon: row.NoDeletion}
-		c.from, c.to = tableSpan(id)
+		c.from, c.to = keys.TableSpan(id)
 		for _, span := range next.Horizons() {
 			c.horizon = max(c.horizon, span.Value)
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -56,7 +57,7 @@ func numberedRow(n int, timestamp int64, value string) row.Mutation {
 
 func numberedKey(n int) []byte {
 	m := numberedRow(n, 0, "")
-	return append(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)
+	return append(append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), keys.MarkerRow), m.Rows[0].Clustering...)
 }
 
 func numberedSpec(n int) *storeapi.ReadSpec {
@@ -114,18 +115,18 @@ func changeNumbered(t *testing.T, e *Engine, r *rand.Rand, rows int) {
 		check(t, b.Merge(numberedKey(n), numberedRow(n, 100, strings.Repeat("x", 8*blockBytes)).Rows[0].Fragment, nil))
 	}
 	if token := numberedRow(r.IntN(rows), 0, "").Token / 2; r.IntN(4) == 0 {
-		check(t, b.DeleteRange(appendToken(nil, testTable, token), appendToken(nil, testTable, token+1<<59), nil))
+		check(t, b.DeleteRange(keys.AppendToken(nil, testTable, token), keys.AppendToken(nil, testTable, token+1<<59), nil))
 	}
 	check(t, errors.Join(b.Commit(pebble.NoSync), b.Close()))
-	lower, upper := tableSpan(testTable)
+	lower, upper := keys.TableSpan(testTable)
 	switch n := r.IntN(10); {
 	case n < 6:
 		check(t, e.db.Flush())
 	case n == 6:
 		check(t, e.db.Compact(context.Background(), lower, upper, false))
 	case n == 7:
-		from := appendToken(nil, testTable, vnodes.Token(r.Int64()/2))
-		check(t, e.db.Excise(context.Background(), pebble.KeyRange{Start: from, End: appendToken(nil, testTable, 1<<62)}))
+		from := keys.AppendToken(nil, testTable, vnodes.Token(r.Int64()/2))
+		check(t, e.db.Excise(context.Background(), pebble.KeyRange{Start: from, End: keys.AppendToken(nil, testTable, 1<<62)}))
 	}
 }
 
@@ -209,7 +210,7 @@ func TestDirectReadsWithHeadersEqualIterators(t *testing.T) {
 
 func TestDirectReadsSeeDeletedRanges(t *testing.T) {
 	key := numberedKey(1000)
-	start, end := key[:splitKey(key)], appendPrefixEnd(nil, key[:splitKey(key)])
+	start, end := key[:keys.Split(key)], keys.AppendPrefixEnd(nil, key[:keys.Split(key)])
 	deleteRange := func(db *pebble.DB) error { return db.DeleteRange(start, end, pebble.NoSync) }
 	for name, remove := range map[string]func(*pebble.DB) error{
 		"in a memtable": deleteRange,

@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -19,7 +20,7 @@ import (
 // been a purge, so the row's cells below the purge horizon may be deleted ones. They may also be the last copy. Salvage
 // therefore withholds such a row, as a system entry, until the other replicas have been asked:
 //
-//	withheld/ | the partition's prefix (key.go) | SHA-224 of the value |        | row.Mutation |
+//	withheld/ | the partition's prefix (keys/keys.go) | SHA-224 of the value |        | row.Mutation |
 const withheldPrefix = "withheld/"
 
 // hole describes the entries that one damaged file has lost.
@@ -41,13 +42,13 @@ func (h *hole) mayHave(key []byte) bool {
 	if len(h.Gaps) > 0 && (i == len(h.Gaps) || bytes.Compare(key, h.Gaps[i].First) < 0) {
 		return false
 	}
-	return len(h.Filter) == 0 || bloom.FilterPolicy(bloomBits).MayContain(pebble.TableFilter, h.Filter, key[:splitKey(key)])
+	return len(h.Filter) == 0 || bloom.FilterPolicy(bloomBits).MayContain(pebble.TableFilter, h.Filter, key[:keys.Split(key)])
 }
 
 // divide separates the doubtful rows of some mutations from the others.
 func (in *Integrity) divide(ms []row.Mutation, holes []hole) (sound, doubtful []row.Mutation) {
 	for _, m := range ms {
-		prefix := appendPrefix(nil, m.Storage, m.Token, m.Key)
+		prefix := keys.AppendPrefix(nil, m.Storage, m.Token, m.Key)
 		hasToken := func(s Span) bool { return s.includes(Span{m.Storage, m.Token, m.Token}) }
 		isDoubtful := func(marker byte, clustering []byte) bool {
 			key := append(append(prefix, marker), clustering...)
@@ -55,14 +56,14 @@ func (in *Integrity) divide(ms []row.Mutation, holes []hole) (sound, doubtful []
 				return slices.ContainsFunc(h.Spans, hasToken) && (in.series.has(m.Storage) || h.mayHave(key))
 			})
 		}
-		if isDoubtful(markerHeader, nil) {
+		if isDoubtful(keys.MarkerHeader, nil) {
 			doubtful = append(doubtful, m)
 			continue
 		}
 		rows, rest := m.Rows, row.Mutation{Storage: m.Storage, Token: m.Token, Key: m.Key}
 		m.Rows = nil
 		for _, r := range rows {
-			if isDoubtful(markerRow, r.Clustering) {
+			if isDoubtful(keys.MarkerRow, r.Clustering) {
 				rest.Rows = append(rest.Rows, r)
 			} else {
 				m.Rows = append(m.Rows, r)
@@ -130,8 +131,8 @@ func (in *Integrity) alsoWithheld(m row.Mutation) (_ row.Mutation, err error) {
 	for _, r := range m.Rows {
 		withheld[string(r.Clustering)] = false
 	}
-	prefix := appendPrefix([]byte(withheldPrefix), m.Storage, m.Token, m.Key)
-	scan := in.store.ScanSystemRange(string(prefix), string(appendPrefixEnd(nil, prefix)), func(_ string, value []byte) bool {
+	prefix := keys.AppendPrefix([]byte(withheldPrefix), m.Storage, m.Token, m.Key)
+	scan := in.store.ScanSystemRange(string(prefix), string(keys.AppendPrefixEnd(nil, prefix)), func(_ string, value []byte) bool {
 		var own row.Mutation
 		own, _, err = row.DecodeMutation(value)
 		header = header || len(own.Header) > 0
@@ -161,7 +162,7 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 			m := &parts[i]
 			value := m.Append(nil)
 			hash := sha256.Sum224(value)
-			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(append(appendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), Value: value}
+			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), Value: value}
 		}
 		in.store.ApplySystem(pairs, func(err error) { done <- err })
 		if err := <-done; err != nil {
@@ -174,7 +175,7 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 
 // withheldBounds returns the bounds of the entries of a range that does not wrap.
 func withheldBounds(id row.StorageID, r vnodes.Range) (start, end string) {
-	lower, upper := appendRangeBounds(nil, nil, id, r)
+	lower, upper := keys.AppendRangeBounds(nil, nil, id, r)
 	return withheldPrefix + string(lower), withheldPrefix + string(upper)
 }
 
@@ -212,6 +213,6 @@ func (in *Integrity) DropWithheld(id row.StorageID, r vnodes.Range) error {
 		return err
 	}
 	b := in.db.NewBatch()
-	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, start), appendSystemKey(nil, spaceSystem, end), nil) // not indexed
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceSystem, start), keys.AppendSystem(nil, keys.SpaceSystem, end), nil) // not indexed
 	return in.rewrite(b)
 }

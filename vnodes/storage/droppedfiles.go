@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // idFile is an SSTable, with the storage ids of its first and last key.
@@ -39,8 +40,8 @@ func (d *dropper) compactDropped(ctx context.Context, _ *background.Run) error {
 		if span.bytesOf(files) > span.files*baseFileBytes || d.space.full.Load() {
 			continue
 		}
-		lower, _ := tableSpan(span.first)
-		_, upper := tableSpan(span.last)
+		lower, _ := keys.TableSpan(span.first)
+		_, upper := keys.TableSpan(span.last)
 		if err := d.compactSpan(ctx, lower, upper); err != nil {
 			return d.unlessEnding(err)
 		}
@@ -53,8 +54,8 @@ func idFilesOf(levels [][]pebble.SSTableInfo) (files []idFile) {
 	for level, infos := range levels {
 		for i := range infos {
 			info := &infos[i]
-			f := idFile{tableOfBound(info.Smallest.UserKey), tableOfBound(info.Largest.UserKey), level, int64(info.Size)}
-			if len(info.Largest.UserKey) <= storageBytes && f.last > f.first { // the exclusive end of a range deletion
+			f := idFile{keys.TableOfBound(info.Smallest.UserKey), keys.TableOfBound(info.Largest.UserKey), level, int64(info.Size)}
+			if len(info.Largest.UserKey) <= keys.StorageBytes && f.last > f.first { // the exclusive end of a range deletion
 				f.last--
 			}
 			for _, r := range direct.References(&info.TableInfo) {

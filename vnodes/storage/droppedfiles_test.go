@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // The tests drop tables between these two.
@@ -24,8 +25,8 @@ func storeOnLastLevel(t *testing.T, e *Engine, kind TableKind, rows ...row.Mutat
 	}
 	check(t, e.ChangeTables(change))
 	apply(t, e, rows...)
-	lower, _ := tableSpan(rows[0].Storage)
-	_, upper := tableSpan(rows[len(rows)-1].Storage)
+	lower, _ := keys.TableSpan(rows[0].Storage)
+	_, upper := keys.TableSpan(rows[len(rows)-1].Storage)
 	check(t, e.db.Compact(t.Context(), lower, upper, false))
 }
 
@@ -47,7 +48,7 @@ func dropAndWait(t *testing.T, e *Engine, id row.StorageID) {
 // filesBetweenNeighbours counts the SSTables that begin with a table between the neighbours.
 func filesBetweenNeighbours(e *Engine) int {
 	return len(slices.DeleteFunc(slices.Concat(must(e.db.SSTables())...), func(f pebble.SSTableInfo) bool {
-		id := tableOfBound(f.Smallest.UserKey)
+		id := keys.TableOfBound(f.Smallest.UserKey)
 		return id <= lowNeighbour || id >= highNeighbour
 	}))
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -382,12 +383,12 @@ func readFlipped(t *testing.T, dir, name string, at int, want []string) int {
 
 // TestBytesThatAreNoRowStop: what no checksum finds, the codec does.
 func TestBytesThatAreNoRowStop(t *testing.T) {
-	prefix := appendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k"))
+	prefix := keys.AppendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k"))
 	junk := []byte("\x01 junk, not a header and not a row")
 	for name, write := range map[string]func(*pebble.Batch) error{
-		"header": func(b *pebble.Batch) error { return b.Set(append(prefix, markerHeader), junk, nil) },
+		"header": func(b *pebble.Batch) error { return b.Set(append(prefix, keys.MarkerHeader), junk, nil) },
 		"merge": func(b *pebble.Batch) error {
-			key := append(append(bytes.Clone(prefix), markerRow), 'a')
+			key := append(append(bytes.Clone(prefix), keys.MarkerRow), 'a')
 			return errors.Join(b.Merge(key, junk, nil), b.Merge(key, junk[:20], nil))
 		},
 		"marker": func(b *pebble.Batch) error { return b.Set(append(bytes.Clone(prefix), 9), junk, nil) },

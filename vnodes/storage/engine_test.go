@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -103,7 +104,7 @@ func TestTablesThatDontExist(t *testing.T) {
 
 // stored counts the keys of a storage id, without asking the tables.
 func stored(t *testing.T, e *Engine, id row.StorageID) (n int) {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	check(t, err)
 	for it.First(); it.Valid(); it.Next() {
@@ -129,7 +130,7 @@ func TestDroppedTablesLoseTheirData(t *testing.T) {
 			t.Errorf("stored keys of the tables: %d %d %d, want 0 2 0", a, b, c)
 		}
 		if v, err := e.db.NewSnapshot(), error(nil); err == nil {
-			_, _, err = v.Get(appendSystemKey(nil, spaceEngine, headersName(3)))
+			_, _, err = v.Get(keys.AppendSystem(nil, keys.SpaceEngine, headersName(3)))
 			if !errors.Is(err, pebble.ErrNotFound) {
 				t.Errorf("the header entry of a dropped table: %v", err)
 			}
@@ -163,10 +164,10 @@ func TestADroppedTableWithoutRowsLosesItsEntries(t *testing.T) {
 		const kept, unknown = 1, 11
 		entries := []func(row.StorageID) []byte{
 			func(id row.StorageID) []byte {
-				return appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id, "promise"))
+				return keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id, "promise"))
 			},
-			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, headersName(id)) },
-			func(id row.StorageID) []byte { return appendSystemKey(nil, spaceEngine, rowSizeName(id)+"\x14") },
+			func(id row.StorageID) []byte { return keys.AppendSystem(nil, keys.SpaceEngine, headersName(id)) },
+			func(id row.StorageID) []byte { return keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)+"\x14") },
 			zonesKey,
 		}
 		for i, keyOf := range entries {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -56,9 +57,9 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 		return err
 	}
 	defer in.leave()
-	ranges := []pebble.KeyRange{entriesWith(spaceEngine, seriesPrefix)}
+	ranges := []pebble.KeyRange{entriesWith(keys.SpaceEngine, seriesPrefix)}
 	for _, prefix := range append([]string{cutPrefix, lostPrefix, recheckPrefix}, prefixes...) {
-		ranges = append(ranges, entriesWith(spaceSystem, prefix))
+		ranges = append(ranges, entriesWith(keys.SpaceSystem, prefix))
 	}
 	c := &in.copied
 	c.writing.lock()
@@ -72,7 +73,7 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 
 // entriesWith returns the keys of the entries with a prefix.
 func entriesWith(space byte, prefix string) pebble.KeyRange {
-	start := appendSystemKey(nil, space, prefix)
+	start := keys.AppendSystem(nil, space, prefix)
 	end := bytes.Clone(start)
 	for end[len(end)-1] == 0xFF {
 		end = end[:len(end)-1]
@@ -210,13 +211,13 @@ func (c *entryCopy) synced(err error) error {
 }
 
 // systemKeysOf returns the keys of the system entries that a batch writes. REQUIRES: it is not committed yet.
-func systemKeysOf(b *pebble.Batch) (keys [][]byte) {
+func systemKeysOf(b *pebble.Batch) (written [][]byte) {
 	eachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
-		if kind != pebble.InternalKeyKindRangeDelete && tableOfBound(key) == 0 {
-			keys = append(keys, bytes.Clone(key))
+		if kind != pebble.InternalKeyKindRangeDelete && keys.TableOfBound(key) == 0 {
+			written = append(written, bytes.Clone(key))
 		}
 	})
-	return keys
+	return written
 }
 
 // update is called after some keys were written. It copies their current values, so concurrent writers of one key need

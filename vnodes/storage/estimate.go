@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -31,7 +32,7 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (parti
 	if err != nil {
 		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
 	}
-	for _, part := range unwrap(r) {
+	for _, part := range keys.Unwrap(r) {
 		n, size, err := e.estimate(t, part, ordered)
 		if err != nil {
 			return 0, 0, e.readError("estimate the partitions of a range", err)
@@ -43,7 +44,7 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (parti
 
 // estimate is Estimate of a range that doesn't wrap, with the bytes of all its partitions.
 func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, size int64, err error) {
-	lower, upper := appendRangeBounds(nil, nil, t.id, r)
+	lower, upper := keys.AppendRangeBounds(nil, nil, t.id, r)
 	var cur cursor
 	if t.memory != nil {
 		cur = newMemCursor(t.memory, lower, upper, false)
@@ -101,7 +102,7 @@ func (s *sample) take(lower []byte) error {
 			return nil
 		}
 		s.partitions++
-		s.last, _, _ = parseKey(nil, s.cur.key())
+		s.last, _, _ = keys.Parse(nil, s.cur.key())
 		var err error
 		if ok, err = s.partition(); err != nil {
 			return err
@@ -112,7 +113,7 @@ func (s *sample) take(lower []byte) error {
 
 // partition adds the bytes of the partition at the cursor, which it leaves at the next one.
 func (s *sample) partition() (ok bool, err error) {
-	prefix := append([]byte(nil), s.cur.key()[:splitKey(s.cur.key())]...)
+	prefix := append([]byte(nil), s.cur.key()[:keys.Split(s.cur.key())]...)
 	for seen := 0; seen < sampledBytes; {
 		value, err := s.cur.value()
 		if err != nil {

@@ -19,12 +19,13 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // A SSTable is a page of a token range in the form in which another store can take it without writing its rows one by one:
 //
-//	| Pebble sstable: keys as in key.go, each a merge operand | crc32c of it, u32 BE |
+//	| Pebble sstable: keys as in keys/keys.go, each a merge operand | crc32c of it, u32 BE |
 //
 // It is written anew, not one of the store's own files: those hold other ranges and tables too, and Sets, which would cover what the target was sent meanwhile.
 
@@ -71,12 +72,12 @@ func (e *Engine) AppendSortedFile(ctx context.Context, dst []byte, ms []row.Muta
 		var key []byte
 		for i := 0; i < len(ms) && err == nil; i++ {
 			m := &ms[i]
-			key = appendPrefix(key[:0], m.Storage, m.Token, m.Key)
+			key = keys.AppendPrefix(key[:0], m.Storage, m.Token, m.Key)
 			if len(m.Header) > 0 {
-				err = add(append(key, markerHeader), m.Header)
+				err = add(append(key, keys.MarkerHeader), m.Header)
 			}
 			for j, prefix := 0, len(key); j < len(m.Rows) && err == nil; j++ {
-				key = append(append(key[:prefix], markerRow), m.Rows[j].Clustering...)
+				key = append(append(key[:prefix], keys.MarkerRow), m.Rows[j].Clustering...)
 				err = cmp.Or(add(key, m.Rows[j].Fragment), steps.Add(ctx, 1+len(m.Rows[j].Fragment)/stepBytes))
 			}
 		}
@@ -87,9 +88,9 @@ func (e *Engine) AppendSortedFile(ctx context.Context, dst []byte, ms []row.Muta
 // sortedFileOptions are those of the SSTables that are written for ingestion.
 func sortedFileOptions(codec *block.CompressionProfile) sstable.WriterOptions {
 	return sstable.WriterOptions{
-		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(endsWithHeaderMarker)},
+		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(keys.EndsWithHeaderMarker)},
 
-		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: codec,
+		Comparer: keys.Comparer, MergerName: keys.MergerName, TableFormat: formatMajorVersion.MaxTableFormat(), Compression: codec,
 		BlockSize: blockBytes, IndexBlockSize: indexBlockBytes, FilterPolicy: bloom.FilterPolicy(bloomBits), DisableValueBlocks: true,
 	}
 }
@@ -124,11 +125,11 @@ func eachEntry(id row.StorageID, page []byte, each func(key, value []byte) error
 		var value []byte
 		switch event {
 		case row.PagePartition:
-			key = appendPrefix(key[:0], id, r.Token, r.Key)
+			key = keys.AppendPrefix(key[:0], id, r.Token, r.Key)
 			prefix = len(key)
-			key, value = append(key, markerHeader), r.HeaderBytes
+			key, value = append(key, keys.MarkerHeader), r.HeaderBytes
 		case row.PageRow:
-			key, value = append(append(key[:prefix], markerRow), r.Clustering...), r.Row
+			key, value = append(append(key[:prefix], keys.MarkerRow), r.Clustering...), r.Row
 		case row.PageEnd:
 			return r.Stop().Clone(), nil
 		}
@@ -158,7 +159,7 @@ func sortedTable(file []byte) ([]byte, error) {
 
 // eachOperand walks over an sstable that holds merge operands and nothing else. Key and value are valid during the call.
 func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
-	r, err := sstable.NewMemReader(table, sstable.ReaderOptions{Comparer: comparer, Merger: merger, KeySchemas: sortedSchemas})
+	r, err := sstable.NewMemReader(table, sstable.ReaderOptions{Comparer: keys.Comparer, Merger: keys.Merger, KeySchemas: sortedSchemas})
 	if err != nil {
 		return err
 	}
@@ -173,7 +174,7 @@ func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for kv := it.First(); kv != nil; kv = it.Next() {
 		if kv.Kind() != pebble.InternalKeyKindMerge {
-			return fmt.Errorf("the key %v is a %v", keyFormatter(kv.K.UserKey), kv.Kind())
+			return fmt.Errorf("the key %v is a %v", keys.Formatter(kv.K.UserKey), kv.Kind())
 		}
 		value, _, err := kv.Value(nil)
 		if err == nil {
@@ -188,7 +189,7 @@ func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
 
 // sortedSchemas are the layouts of keys that a store with our comparer reads.
 var sortedSchemas = func() sstable.KeySchemas {
-	o := pebble.Options{Comparer: comparer}
+	o := pebble.Options{Comparer: keys.Comparer}
 	o.EnsureDefaults()
 	return o.KeySchemas
 }()

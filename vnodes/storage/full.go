@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -91,14 +92,14 @@ func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
 		key = t.appendHeaderPrefix(key[:0], m.Token, m.Key)
 		prefix := len(key)
 		if len(m.Header) > 0 {
-			if size := e.hot.full.admit(xxhash.Sum64(append(key, markerHeader)), row.HeaderAdds(m.Header)); size > 0 {
+			if size := e.hot.full.admit(xxhash.Sum64(append(key, keys.MarkerHeader)), row.HeaderAdds(m.Header)); size > 0 {
 				return fmt.Errorf("%w: the partition's static columns and range tombstones have %d bytes and may not grow "+
 					"beyond %d; delete the partition, or the static values that it no longer needs",
 					storeapi.ErrFull, size, limits.Row)
 			}
 		}
 		for _, entry := range m.Rows {
-			key = append(append(key[:prefix], markerRow), entry.Clustering...)
+			key = append(append(key[:prefix], keys.MarkerRow), entry.Clustering...)
 			if size := e.hot.full.admit(xxhash.Sum64(key), row.View(entry.Fragment).Adds()); size > 0 {
 				return fmt.Errorf("%w: the row has %d bytes and may not grow beyond %d; delete some of its values, "+
 					"or spread them over more rows", storeapi.ErrFull, size, limits.Row)

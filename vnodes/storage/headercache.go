@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -127,7 +128,7 @@ func (c *headerCache) admit(prefix []byte) {
 		c.mu.entries = map[string]*headerEntry{}
 	}
 	if c.mu.entries[string(prefix)] == nil {
-		entry := &headerEntry{key: append(bytes.Clone(prefix), markerHeader)}
+		entry := &headerEntry{key: append(bytes.Clone(prefix), keys.MarkerHeader)}
 		entry.used.Store(c.clock.Add(1))
 		entry.changed.Store(entry.used.Load())
 		c.mu.entries[string(prefix)] = entry
@@ -198,7 +199,7 @@ func (c *headerCache) follow(w *write, ms []row.Mutation, failed bool) {
 		if len(m.Header) == 0 {
 			continue
 		}
-		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		entry := c.find(w.prefix)
 		if entry == nil {
 			continue
@@ -250,7 +251,7 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 		return lending(uncached, err)
 	}
 	if r.cached != nil { // a rowReader has kept it
-		r.lower[len(r.prefix)] = markerRow
+		r.lower[len(r.prefix)] = keys.MarkerRow
 		return lending(from.NewIter(&r.bounds))
 	}
 	var entry *headerEntry
@@ -271,7 +272,7 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 	}
 	if err == nil && r.cached != nil {
 		fault.HeaderCache.Take()
-		r.lower[len(r.prefix)] = markerRow
+		r.lower[len(r.prefix)] = keys.MarkerRow
 		it.SetBounds(r.lower, r.upper) // a step back from the first row must not stop on the header
 	}
 	return it, err

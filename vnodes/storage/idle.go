@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -79,7 +80,7 @@ func (e *Engine) compactRested() {
 		if fresh == 0 {
 			continue
 		}
-		lower, upper := tableSpan(id)
+		lower, upper := keys.TableSpan(id)
 		if total, err := e.db.EstimateDiskUsage(lower, upper); err != nil || total > restWorth*fresh {
 			continue
 		}
@@ -92,7 +93,7 @@ func (e *Engine) compactRested() {
 // bytesOf is what those files take that hold nothing but a table.
 func bytesOf(id row.StorageID, files []pebble.SSTableInfo) (n uint64) {
 	for i := range files {
-		if f := &files[i]; tableOf(f.Smallest.UserKey) == id && tableOf(f.Largest.UserKey) == id {
+		if f := &files[i]; keys.TableOf(f.Smallest.UserKey) == id && keys.TableOf(f.Largest.UserKey) == id {
 			n += f.Size
 		}
 	}

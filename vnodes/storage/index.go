@@ -11,10 +11,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// The key of an entry. It has no value, and fits the comparer as a row's key does (key.go), with the term in the place of the partition key:
+// The key of an entry. It has no value, and fits the comparer as a row's key does (keys/keys.go), with the term in the place of the partition key:
 //
 //	| index u32 BE | 0 u64 | term, escaped, 0x00 0x01 | 2 u8 | token u64 BE, sign bit flipped | partition key, escaped, 0x00 0x01 | clustering |
 //	'--------- prefix: one term ----------------------'        '------------ the row's key, without table and marker -----------------------'
@@ -79,7 +80,7 @@ func (x *index) appendTerm(dst, value []byte) []byte {
 	dst = slices.Grow(dst, min(len(value), storeapi.MaxTermBytes)+usualOverhead)
 	var term [storeapi.MaxTermBytes]byte
 	n := copy(term[:], x.Term(dst[len(dst):], value))
-	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
+	return keys.AppendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
 }
 
 // addEntries adds the entries of a row's cells, or of a partition's statics, to a batch. prefix is the partition's. key is scratch, which it gives back.
@@ -115,7 +116,7 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 		if at, ok := x.Place(partition, clustering, v, ever); ok {
 			key = x.appendPlace(key[:0], &at)
 			n := len(key)
-			key = append(append(key, prefix[storageBytes:]...), clustering...)
+			key = append(append(key, prefix[keys.StorageBytes:]...), clustering...)
 			f(key[:n], key[n:])
 		}
 		return key
@@ -138,8 +139,8 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 
 // appendEntry appends the key of a value's entry for a row. prefix is that of the row's partition.
 func (x *index) appendEntry(dst, value, prefix, clustering []byte) []byte {
-	dst = append(x.appendTerm(dst, value), markerRow)
-	return append(append(dst, prefix[storageBytes:]...), clustering...)
+	dst = append(x.appendTerm(dst, value), keys.MarkerRow)
+	return append(append(dst, prefix[keys.StorageBytes:]...), clustering...)
 }
 
 // addEntries adds the entries of what is in the batch.
@@ -160,7 +161,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 				blind = slices.DeleteFunc(slices.Clone(blind), readsRows)
 			}
 		}
-		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // one that can't be read has no cells to be found by
 			key = addEntries(w.batch, blind, true, key, w.prefix, m.Key, nil, header.Static)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -144,8 +145,8 @@ func missingEntries(e *Engine) (missing []string, err error) {
 			if !ok || cell.Kind != row.Live {
 				continue
 			}
-			key := append(x.appendTerm(nil, cell.Value), markerRow)
-			key = append(append(key, appendPrefix(nil, testTable, tokenOf([]byte(f.key)), []byte(f.key))[storageBytes:]...), f.clustering...)
+			key := append(x.appendTerm(nil, cell.Value), keys.MarkerRow)
+			key = append(append(key, keys.AppendPrefix(nil, testTable, tokenOf([]byte(f.key)), []byte(f.key))[keys.StorageBytes:]...), f.clustering...)
 			_, closer, got := e.db.Get(key)
 			if errors.Is(got, pebble.ErrNotFound) {
 				missing = append(missing, f.key+"/"+f.clustering)

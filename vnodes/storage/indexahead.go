@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // untimedRows come first, so that a short read never calls the clock.
@@ -99,21 +100,21 @@ func (p *prefetcher) origin(one entry) []byte {
 
 func (p *prefetcher) loadWave() {
 	from, t, blobs := p.from, p.t, p.blobs // so that p stays on its user's stack
-	keys := make([][]byte, len(p.wave))
+	wanted := make([][]byte, len(p.wave))
 	for i, one := range p.wave {
-		keys[i] = append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
+		wanted[i] = append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
 	}
-	p.overlap.Go(len(keys), func(i int) (size int) {
-		key, n, most := keys[i], splitKey(keys[i]), workers.WaveBytes/len(keys)
+	p.overlap.Go(len(wanted), func(i int) (size int) {
+		key, n, most := wanted[i], keys.Split(wanted[i]), workers.WaveBytes/len(wanted)
 		load := func(key []byte) int {
 			// A full cache may evict a block at the next insertion, unless the block has had a hit.
 			loadBlocksOf(from, blobs, key, most)
 			return loadBlocksOf(from, blobs, key, most)
 		}
 		if t.headers.Load() {
-			size = load(slices.Concat(key[:n], []byte{markerHeader}))
+			size = load(slices.Concat(key[:n], []byte{keys.MarkerHeader}))
 		}
-		return size + load(slices.Insert(key, n, markerRow))
+		return size + load(slices.Insert(key, n, keys.MarkerRow))
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -189,6 +190,6 @@ func (a *audit) someEntries() (done bool, err error) {
 		return false, err
 	}
 	a.found.Stale, err = s.findStale(a.x, a.row.t, entries, a.fix && a.owner.space.admit() == nil)
-	_, end := tableSpan(a.id)
+	_, end := keys.TableSpan(a.id)
 	return bytes.Equal(a.next, end), err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -196,7 +197,7 @@ func (b *build) writeRun(state []byte) (err error) {
 		return err
 	}
 	if state != nil {
-		_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), state, nil) // as above
+		_ = batch.Set(keys.AppendSystem(nil, keys.SpaceEngine, indexName(b.x.ID)), state, nil) // as above
 	}
 	return b.write(batch)
 }
@@ -267,7 +268,7 @@ func (b *build) resume() (done bool, err error) {
 	}
 	defer b.owner.leave()
 	name := indexName(b.x.ID)
-	scan := b.owner.scanSpace(spaceEngine, name, "", func(_ string, value []byte) bool {
+	scan := b.owner.scanSpace(keys.SpaceEngine, name, "", func(_ string, value []byte) bool {
 		done, err = b.reached(bytes.Clone(value))
 		return false
 	})
@@ -290,7 +291,7 @@ func (b *build) add(batch *pebble.Batch) (stop *row.Position, err error) {
 		}
 		switch event {
 		case row.PagePartition:
-			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
+			prefix = keys.AppendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
 			if a := b.after; a == nil || !bytes.Equal(a.Key, r.Key) { // else the page before had these statics
 				b.key = addEntries(batch, []*index{b.x}, true, b.key, prefix, r.Key, nil, r.Header.Static)
 			}
@@ -329,9 +330,9 @@ func parseIndexEntry(b []byte) (ready bool, after *row.Position, err error) {
 // absent returns the indexes that the engine knows and the schema doesn't, those without entries, too.
 func (si *Indexes) absent() (ids []row.StorageID, err error) {
 	tables := si.tables.Load()
-	all := appendSystemKey(nil, spaceEngine, indexPrefix)
+	all := keys.AppendSystem(nil, keys.SpaceEngine, indexPrefix)
 	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.
-	it, err := lending(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: appendSystemKey(nil, spaceEngine+1, "")}))
+	it, err := lending(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: keys.AppendSystem(nil, keys.SpaceEngine+1, "")}))
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -126,7 +127,7 @@ func TestBuildUnderWriters(t *testing.T) {
 
 // builtSoFar is what the store says of the index.
 func builtSoFar(t *testing.T, e *Engine) (ready bool, after *row.Position) {
-	check(t, e.scanSpace(spaceEngine, indexName(plainIndex.ID), "", func(_ string, value []byte) bool {
+	check(t, e.scanSpace(keys.SpaceEngine, indexName(plainIndex.ID), "", func(_ string, value []byte) bool {
 		var err error
 		ready, after, err = parseIndexEntry(slices.Clone(value))
 		check(t, err)

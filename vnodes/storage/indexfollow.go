@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -125,7 +126,7 @@ func (f *changeFollower) run() error {
 // originOf returns the index and the row of an entry's record. The origin is nil for any other record.
 func (f *changeFollower) originOf(kind changeKind, one entry) (int, []byte) {
 	for i, x := range f.indexes {
-		if kind == entryWritten && x.ID == tableOf(one.key) {
+		if kind == entryWritten && x.ID == keys.TableOf(one.key) {
 			return i, x.origin(one)
 		}
 	}
@@ -133,7 +134,7 @@ func (f *changeFollower) originOf(kind changeKind, one entry) (int, []byte) {
 }
 
 func (f *changeFollower) hasHeader(origin []byte) bool {
-	return len(f.headers) > 0 && f.old.locate(origin) == nil && f.headers[string(f.old.prefix[storageBytes:])] != nil
+	return len(f.headers) > 0 && f.old.locate(origin) == nil && f.headers[string(f.old.prefix[keys.StorageBytes:])] != nil
 }
 
 // writtenRows fills kinds and headers, and returns the rows whose old state matters. Each origin is the value of an entry.

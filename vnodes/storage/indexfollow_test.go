@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -37,7 +38,7 @@ var sweptIndexes = []storeapi.Index{plainIndex, plainView, rowReadingIndex}
 func sweepWholeIndex(t *testing.T, e *Engine, id row.StorageID) {
 	s := indexSweep{Indexes: &e.Indexes, ctx: t.Context(), task: new(sched.Task)}
 	var merge termMerge
-	for from, end := tableSpan(id); !bytes.Equal(from, end); {
+	for from, end := keys.TableSpan(id); !bytes.Equal(from, end); {
 		entries, next, err := s.nextEntries(e.tables.Load().indexes[id], from, &merge)
 		check(t, err)
 		check(t, s.removeStale(id, entries))

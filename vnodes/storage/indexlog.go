@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // maxEpochBytes bounds the records of an epoch, as half a memtable does. Further changes are left to a walk.
@@ -178,13 +179,13 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 		if indexes == nil {
 			continue
 		}
-		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		deleted := &si.changes.deleted[int(doubtSlot(m.Storage, m.Token))%len(si.changes.deleted)]
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // a read reports a header that can't be decoded
 			*deleted = max(*deleted, newestDeletion(&header))
 			if header.Static = nil; deletes(&header) || slices.ContainsFunc(*indexes, isStaticIndex) {
-				add(m.Storage, headerWritten, w.prefix[storageBytes:], nil, header.Append(nil))
+				add(m.Storage, headerWritten, w.prefix[keys.StorageBytes:], nil, header.Append(nil))
 			}
 		}
 		for _, r := range m.Rows {
@@ -192,7 +193,7 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 			if kind != rowUpdated {
 				*deleted = max(*deleted, row.View(r.Fragment).MaxTimestamp())
 			}
-			add(m.Storage, kind, w.prefix[storageBytes:], r.Clustering, affected.encode(make([]byte, 0, 8), *indexes))
+			add(m.Storage, kind, w.prefix[keys.StorageBytes:], r.Clustering, affected.encode(make([]byte, 0, 8), *indexes))
 		}
 	}
 	for r := w.batch.Reader(); len(r) > 0; {
@@ -200,7 +201,7 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 		for _, watch := range si.changes.watches {
 			delete(watch.unwritten, string(key))
 		}
-		if x := w.tables.indexes[tableOfBound(key)]; x != nil && x.Vector == nil {
+		if x := w.tables.indexes[keys.TableOfBound(key)]; x != nil && x.Vector == nil {
 			add(x.Table, entryWritten, key, nil, value)
 		}
 	}

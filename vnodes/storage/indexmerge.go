@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // mergedTermBytes bounds the memory of a termMerge. It has room for about 100,000 terms.
@@ -35,7 +36,7 @@ func (x *index) hasManyTerms() bool {
 // nextEntries returns the entries for one step of a walk or an audit that has checked all before from. Once they are
 // checked, so are all before next. A caller that fails to check them must not use the merge again.
 func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries []entry, next []byte, err error) {
-	lower, upper := tableSpan(x.ID)
+	lower, upper := keys.TableSpan(x.ID)
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
 	}
@@ -77,10 +78,10 @@ func (m *termMerge) begin(s *indexSweep, it iterator) error {
 	for ok, size := it.First(), 0; ok && size < mergedTermBytes && s.ended() == nil; ok = it.SeekGE(seek) {
 		s.task.Checkpoint()
 		key := bytes.Clone(it.Key())
-		term := key[:splitKey(key)]
+		term := key[:keys.Split(key)]
 		m.heads = append(m.heads, foundEntry{key, len(term) + 1})
 		size += len(key) + mergedTermOverhead
-		seek = appendPrefixEnd(seek[:0], term)
+		seek = keys.AppendPrefixEnd(seek[:0], term)
 	}
 	heap.Init(&m.heads)
 	return cmp.Or(it.Error(), s.ended())

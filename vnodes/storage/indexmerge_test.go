@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -95,7 +96,7 @@ func TestAnAuditComputesTheTermsOfARowOnceForAllItsEntries(t *testing.T) {
 	withIndexedStore(t, []storeapi.Index{x}, func(t *testing.T, s *indexedStore) {
 		s.replaceTextsUnfollowed()
 		wantAudit(t, s.Engine, x, false, [3]int{entries, 0, entries})
-		lower, upper := tableSpan(x.ID)
+		lower, upper := keys.TableSpan(x.ID)
 		check(t, s.db.DeleteRange(lower, upper, pebble.NoSync))
 		computed.Store(0)
 		wantAudit(t, s.Engine, x, true, [3]int{entries, entries, 0})

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -69,13 +70,13 @@ func (si *Indexes) Stride(lead storeapi.Lead, reverse bool, skip int) (first, ne
 	}
 	valid := it.first(m.term, m.end)
 	if valid {
-		_, first, _ = parseKey(nil, it.key())
+		_, first, _ = keys.Parse(nil, it.key())
 	}
 	for ; skip > 0 && valid; skip-- {
 		valid = it.following()
 	}
 	if valid {
-		_, next, _ = parseKey(nil, it.key())
+		_, next, _ = keys.Parse(nil, it.key())
 	}
 	return first, next, it.close() == nil
 }
@@ -87,7 +88,7 @@ func (si *Indexes) probe(x *index, lead storeapi.Lead, most, enough float64) (n 
 		m.between(lead.Between)
 	} else {
 		m.term, most = x.appendTerm(nil, lead.Match.Value), float64(probeEntries)
-		m.end = appendPrefixEnd(nil, m.term)
+		m.end = keys.AppendPrefixEnd(nil, m.term)
 	}
 	if !m.wants(m.term) {
 		return 0

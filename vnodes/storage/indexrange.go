@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -15,16 +16,16 @@ var maxRangeEntries = sizes.Vary("storage.maxRangeEntries", 20_000, 2)
 // between makes the matcher one of all terms in a range.
 func (m *matcher) between(b *storeapi.Between) {
 	if b.Low == nil || b.High == nil {
-		m.term, m.end = tableSpan(m.index.ID)
+		m.term, m.end = keys.TableSpan(m.index.ID)
 	}
 	if b.Low != nil {
 		m.term = m.index.appendTerm(nil, b.Low)
 	}
 	if b.High != nil {
-		m.end = appendPrefixEnd(nil, m.index.appendTerm(nil, b.High))
+		m.end = keys.AppendPrefixEnd(nil, m.index.appendTerm(nil, b.High))
 	}
 	for _, part := range b.Parts {
-		m.parts = append(m.parts, termSpan{m.index.appendTerm(nil, part.Low), appendPrefixEnd(nil, m.index.appendTerm(nil, part.High))})
+		m.parts = append(m.parts, termSpan{m.index.appendTerm(nil, part.Low), keys.AppendPrefixEnd(nil, m.index.appendTerm(nil, part.High))})
 	}
 }
 
@@ -64,7 +65,7 @@ func (r *reader) readTerms(from source, t *table) error {
 	if err != nil {
 		return err
 	}
-	first, end := r.lower[storageBytes:], r.upper[storageBytes:] // end is empty at the table's
+	first, end := r.lower[keys.StorageBytes:], r.upper[keys.StorageBytes:] // end is empty at the table's
 	if r.resumed && !m.index.Static && bytes.Equal(r.lower, r.resumePrefix) {
 		first = slices.Concat(first, r.from)
 	}
@@ -114,7 +115,7 @@ func (r *reader) readTerms(from source, t *table) error {
 }
 
 // entryPlace returns the key of an entry's row, without table and marker.
-func entryPlace(entry []byte) []byte { return entry[splitKey(entry)+1:] }
+func entryPlace(entry []byte) []byte { return entry[keys.Split(entry)+1:] }
 
 // scanInsteadOf scans the table, because a range of terms has too many entries. If most of those that it has passed are
 // stale, they go to the sweeper, so that later reads can use the index again.
@@ -123,7 +124,7 @@ func (r *reader) scanInsteadOf(entries []foundEntry) error {
 		return err
 	}
 	if r.stopped {
-		end := slices.Concat(r.prefix[storageBytes:], r.stop.Clustering)
+		end := slices.Concat(r.prefix[keys.StorageBytes:], r.stop.Clustering)
 		entries = slices.DeleteFunc(entries, func(entry foundEntry) bool { return bytes.Compare(entry.place(), end) > 0 })
 	}
 	if len(entries) > 2*r.match.found && len(r.spec.Slices) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -97,15 +98,15 @@ func (m *matcher) passes(partition, clustering []byte, v row.View, now int64) bo
 
 // entryBound gives the place among a term's entries that a bound among the table's keys stands for.
 func (m *matcher) entryBound(bound []byte) []byte {
-	b := append(append(make([]byte, 0, len(m.term)+len(bound)), m.term...), markerRow)
-	switch n := splitKey(bound); {
-	case len(bound) == storageBytes: // the end of the table
-		b[len(m.term)] = markerEnd
+	b := append(append(make([]byte, 0, len(m.term)+len(bound)), m.term...), keys.MarkerRow)
+	switch n := keys.Split(bound); {
+	case len(bound) == keys.StorageBytes: // the end of the table
+		b[len(m.term)] = keys.MarkerEnd
 		return b
 	case n < len(bound): // a marker, and maybe a clustering key
-		return append(append(b, bound[storageBytes:n]...), bound[n+1:]...)
+		return append(append(b, bound[keys.StorageBytes:n]...), bound[n+1:]...)
 	default:
-		return append(b, bound[storageBytes:]...)
+		return append(b, bound[keys.StorageBytes:]...)
 	}
 }
 
@@ -151,10 +152,10 @@ func (r *reader) prefetcher(from source, t *table) prefetcher {
 
 // outsideSlices reports whether the read doesn't ask for the row at a place.
 func (r *reader) outsideSlices(place []byte) bool {
-	if len(r.spec.Slices) == 0 || r.match.index.Static || len(place) < tokenBytes {
+	if len(r.spec.Slices) == 0 || r.match.index.Static || len(place) < keys.TokenBytes {
 		return false
 	}
-	_, clustering, ok := bytes.Cut(place[tokenBytes:], terminator)
+	_, clustering, ok := bytes.Cut(place[keys.TokenBytes:], keys.Terminator)
 	return ok && !slices.ContainsFunc(r.spec.Slices, func(s storeapi.Slice) bool { return s.Holds(clustering) })
 }
 
@@ -178,7 +179,7 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	fault.Index.Take()
 	r.seek = append(binary.BigEndian.AppendUint32(r.seek[:0], uint32(t.id)), place...)
 	n := 0
-	if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], r.seek); n == 0 {
+	if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], r.seek); n == 0 {
 		return unknownMarker(r.seek)
 	}
 	if r.match.index.Static {
@@ -188,13 +189,13 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 		r.prefix = append(r.prefix[:0], r.seek[:n]...)
 		r.match.slots = append(r.match.slots, doubtSlot(t.id, r.token))
 		r.confine()
-		r.ok = t.headers.Load() && r.cur.seekPrefixGE(append(r.seek[:n], markerHeader))
+		r.ok = t.headers.Load() && r.cur.seekPrefixGE(append(r.seek[:n], keys.MarkerHeader))
 		if err = r.beginPartition(); err != nil {
 			return err
 		}
 	}
-	clustering := place[n-storageBytes:]
-	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), clustering...)
+	clustering := place[n-keys.StorageBytes:]
+	r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), clustering...)
 	if !r.ok || !bytes.Equal(r.cur.key(), r.seek) {
 		r.ok = r.cur.seekPrefixGE(r.seek)
 	}
@@ -216,7 +217,7 @@ const seekSteps = 4
 func (r *reader) confine() {
 	if m := r.match; m.confines && r.spec.Key == nil && r.cur == &r.disk {
 		n := len(r.prefix) + 1
-		m.room = appendPrefixEnd(append(append(m.room[:0], r.prefix...), markerHeader), r.prefix)
+		m.room = keys.AppendPrefixEnd(append(append(m.room[:0], r.prefix...), keys.MarkerHeader), r.prefix)
 		r.disk.it.SetBounds(m.room[:n], m.room[n:])
 	}
 }

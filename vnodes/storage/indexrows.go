@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -137,7 +138,7 @@ func (r *rowIndexer) addPartition() (err error) {
 	if r.indexes == nil || r.indexes[0].Table != m.Storage {
 		r.indexes = r.w.tables.readingRows(m.Storage)
 	}
-	r.w.prefix = appendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
+	r.w.prefix = keys.AppendPrefix(r.w.prefix[:0], m.Storage, m.Token, m.Key)
 	for _, written := range m.Rows {
 		needsRow := func(x *index) bool { return x.Decides == nil || !x.Decides(written.Fragment) }
 		if !slices.ContainsFunc(r.indexes, needsRow) && fault.WholeTerms.Take() {

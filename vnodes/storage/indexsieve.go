@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -30,9 +31,9 @@ func (m *matcher) openSieve(from source, t *table, also *storeapi.Match) error {
 		return nil
 	}
 	term := (*indexes)[i].appendTerm(nil, also.Value)
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: appendPrefixEnd(nil, term)}))
+	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: keys.AppendPrefixEnd(nil, term)}))
 	if err == nil {
-		m.sieve = &sieve{index: (*indexes)[i], it: it, key: append(term, markerRow), head: len(term) + 1, ok: it.First()}
+		m.sieve = &sieve{index: (*indexes)[i], it: it, key: append(term, keys.MarkerRow), head: len(term) + 1, ok: it.First()}
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // An index of a static column has an entry for a partition, without a clustering key. A partition whose statics have the value is read as if there were no index,
@@ -28,7 +29,7 @@ func (r *reader) readFoundPartition(t *table, prefix []byte) error {
 	}
 	r.match.slots = append(r.match.slots, doubtSlot(t.id, r.token))
 	r.work += entryWork
-	r.ok = r.cur.seekGE(append(prefix, markerHeader)) && bytes.HasPrefix(r.cur.key(), r.prefix)
+	r.ok = r.cur.seekGE(append(prefix, keys.MarkerHeader)) && bytes.HasPrefix(r.cur.key(), r.prefix)
 	if err := r.beginPartition(); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -257,9 +258,9 @@ func (x *index) origin(one entry) []byte {
 		return one.value
 	}
 	if x.Vector != nil {
-		return one.key[splitKey(one.key)+1 : len(one.key)-hashBytes]
+		return one.key[keys.Split(one.key)+1 : len(one.key)-hashBytes]
 	}
-	return one.key[splitKey(one.key)+1:]
+	return one.key[keys.Split(one.key)+1:]
 }
 
 // lacking returns those of some entries that the row which r has located lacks. The entries ascend.
@@ -344,7 +345,7 @@ func (s *indexSweep) passRemoved() (err error) {
 // passSpan passes a span in both directions. A cursor skips only the runs that begin at its live entry, so the span is
 // first widened to the live entries around it.
 func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	lower, err := s.pass(storeapi.Slice{Start: lower, End: span.first}, true, 0)
 	if err == nil {
 		upper, err = s.pass(storeapi.Slice{Start: span.last, End: upper}, false, 0)
@@ -359,7 +360,7 @@ func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
 
 // pass moves a cursor past at most so many live entries, and returns the key or the bound at which it has stopped.
 func (s *indexSweep) pass(span storeapi.Slice, backward bool, live int) (stop []byte, err error) {
-	it, err := openEntries(s.db, s.viewDead(s.db, tableOf(span.Start)), span.Start, span.End, backward)
+	it, err := openEntries(s.db, s.viewDead(s.db, keys.TableOf(span.Start)), span.Start, span.End, backward)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -53,7 +54,7 @@ type indexWalk struct {
 }
 
 func walkKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, walkPrefix), uint32(id))
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, walkPrefix), uint32(id))
 }
 
 // noteMissed counts changes of a table that may have left stale entries, and are in no epoch.
@@ -192,7 +193,7 @@ func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
 	if s.space.admit() != nil {
 		return time.Minute, nil
 	}
-	lower, upper := tableSpan(x.ID)
+	lower, upper := keys.TableSpan(x.ID)
 	if w.from == nil {
 		if w.since.IsZero() {
 			w.since = time.Now()

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -57,7 +58,7 @@ type Ingest struct {
 // NewIngest begins to take a range that doesn't wrap. A file with fewer than least bytes of keys and rows is not worth a place of its own. Discard it in the end.
 func (e *Engine) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
 	in := &Ingest{e: e, ctx: context.Background(), id: id, tokens: r, least: least}
-	in.lower, in.upper = appendRangeBounds(nil, nil, id, r)
+	in.lower, in.upper = keys.AppendRangeBounds(nil, nil, id, r)
 	return in
 }
 
@@ -130,21 +131,21 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 	var steps sched.Steps
 	defer steps.End()
 	err = eachOperand(c.table, inSlices(in.ctx, &steps, func(key, value []byte) error {
-		n := splitKey(key)
+		n := keys.Split(key)
 		if n == len(key) || bytes.Compare(key, in.lower) < 0 || bytes.Compare(key, in.upper) >= 0 || bytes.Compare(key, c.last) <= 0 {
-			return fmt.Errorf("the key %v is out of range or order", keyFormatter(key))
+			return fmt.Errorf("the key %v is out of range or order", keys.Formatter(key))
 		}
 		if c.first == nil {
 			c.first = bytes.Clone(key)
 		}
 		c.last, c.bytes = append(c.last[:0], key...), c.bytes+len(key)+len(value)
-		if key[n] == markerRow && in.e.series.has(in.id) {
+		if key[n] == keys.MarkerRow && in.e.series.has(in.id) {
 			return checkSortedPoints(value)
 		}
-		if key[n] == markerRow {
+		if key[n] == keys.MarkerRow {
 			return row.View(value).Check()
 		}
-		if key[n] != markerHeader || n+1 != len(key) {
+		if key[n] != keys.MarkerHeader || n+1 != len(key) {
 			return unknownMarker(key)
 		}
 		if c.header == nil {
@@ -158,9 +159,9 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 
 // operandMutation is the write of a copy of one operand.
 func operandMutation(key, value []byte) row.Mutation {
-	token, partition, n := parseKey(nil, key)
-	m := row.Mutation{Storage: tableOf(key), Token: token, Key: partition}
-	if key[n] == markerHeader {
+	token, partition, n := keys.Parse(nil, key)
+	m := row.Mutation{Storage: keys.TableOf(key), Token: token, Key: partition}
+	if key[n] == keys.MarkerHeader {
 		m.Header = bytes.Clone(value)
 	} else {
 		m.Rows = []row.Entry{{Clustering: bytes.Clone(key[n+1:]), Fragment: bytes.Clone(value)}}

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // iterator is what the store uses of a *pebble.Iterator. A key or a value is valid until the iterator moves or is closed.
@@ -54,7 +55,7 @@ func lendingValue(value []byte, closer io.Closer, err error) ([]byte, io.Closer,
 	if err != nil || !buffers.Spoiling() {
 		return value, closer, err
 	}
-	if _, spoils := closer.(*valueMerger); spoils {
+	if _, spoils := closer.(*keys.ValueMerger); spoils {
 		return value, closer, nil
 	}
 	lent := &lentValue{bytes.Clone(value), closer}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -93,7 +94,7 @@ func (l *limitBench) write(done func(error)) {
 		return
 	}
 	b := l.e.db.NewBatch()
-	_ = b.Set(append(appendPrefix(nil, limitTable, token, key), markerRow), fragment, nil)
+	_ = b.Set(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow), fragment, nil)
 	done(b.Commit(&pebble.WriteOptions{Sync: l.e.mode == SyncBatch}))
 	_ = b.Close()
 }
@@ -104,7 +105,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 	if !l.raw {
 		return l.e.Read(ctx, &storeapi.ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
 	}
-	value, closer, err := lendingValue(l.e.db.Get(append(appendPrefix(nil, limitTable, token, key), markerRow)))
+	value, closer, err := lendingValue(l.e.db.Get(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow)))
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +115,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 // scan reads all rows and gives their number.
 func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error) {
 	if l.raw {
-		lower, upper := tableSpan(limitTable)
+		lower, upper := keys.TableSpan(limitTable)
 		it, err := lending(l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 		if err != nil {
 			return 0, err
@@ -169,7 +170,7 @@ func (l *limitBench) fill() error {
 			return err
 		}
 	}
-	lower, upper := tableSpan(limitTable)
+	lower, upper := keys.TableSpan(limitTable)
 	return l.e.compactSpan(context.Background(), lower, upper)
 }
 

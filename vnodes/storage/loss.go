@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -204,8 +205,8 @@ func (in *Integrity) recordLoss(spans []Span) error {
 		if !slices.Contains(next.Spans, s) {
 			next.Spans = append(next.Spans, s)
 		}
-		_ = b.Set(appendSystemKey(nil, spaceSystem, s.name()), []byte{lossUnaccepted}, nil) // fails only if indexed
-		_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(s.Storage)), nil)
+		_ = b.Set(keys.AppendSystem(nil, keys.SpaceSystem, s.name()), []byte{lossUnaccepted}, nil) // fails only if indexed
+		_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(s.Storage)), nil)
 	}
 	in.publish(next)
 	return in.rewrite(b)
@@ -264,7 +265,7 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 	}
 	x.gone.Store(true) // a build that is under way stores no further progress
 	b := e.db.NewBatch()
-	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil) // fails only for indexed batches
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(id)), nil) // fails only for indexed batches
 	if err := e.rewrite(b); err != nil {
 		return err
 	}

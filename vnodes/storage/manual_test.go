@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // busyNode stands in for the scheduler of a saturated node: compactions advance in proportion to their weight.
@@ -53,7 +54,7 @@ func TestAManualCompactionEndsOnABusyNode(t *testing.T) {
 			}
 		})
 		time.Sleep(2 * time.Minute)
-		lower, upper := tableSpan(testTable)
+		lower, upper := keys.TableSpan(testTable)
 		check(t, e.compactSpan(ctx, lower, upper))
 		stop()
 		time.Sleep(time.Hour)

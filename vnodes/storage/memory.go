@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -72,13 +73,13 @@ func (t *memTable) apply(ms []row.Mutation, id row.StorageID) {
 		if m.Storage != id {
 			continue
 		}
-		prefix := appendPrefix(nil, m.Storage, m.Token, m.Key)
+		prefix := keys.AppendPrefix(nil, m.Storage, m.Token, m.Key)
 		if len(m.Header) > 0 {
-			t.merge(append(prefix, markerHeader), true, m.Header)
+			t.merge(append(prefix, keys.MarkerHeader), true, m.Header)
 		}
 		for r := range m.Rows {
 			if len(m.Rows[r].Fragment) > 0 {
-				key := append(append(prefix[:len(prefix):len(prefix)], markerRow), m.Rows[r].Clustering...)
+				key := append(append(prefix[:len(prefix):len(prefix)], keys.MarkerRow), m.Rows[r].Clustering...)
 				t.merge(key, false, m.Rows[r].Fragment)
 			}
 		}
@@ -91,9 +92,9 @@ func (t *memTable) merge(key []byte, header bool, fragment []byte) {
 	var value []byte
 	var err error
 	if old, ok := t.tree.Get(memItem{key: key}); ok {
-		value, err = mergeFragments(nil, header, [][]byte{old.value, fragment})
+		value, err = keys.MergeFragments(nil, header, [][]byte{old.value, fragment})
 	} else {
-		value, err = mergeFragments(nil, header, [][]byte{fragment})
+		value, err = keys.MergeFragments(nil, header, [][]byte{fragment})
 	}
 	if err != nil {
 		panic("storage: a memory table was given an invalid row: " + err.Error())
@@ -219,7 +220,7 @@ func (c *memCursor) prev() bool {
 
 func (c *memCursor) nextPrefix() bool {
 	k := c.key()
-	return c.seekGE(appendPrefixEnd(nil, k[:splitKey(k)]))
+	return c.seekGE(keys.AppendPrefixEnd(nil, k[:keys.Split(k)]))
 }
 
 func (c *memCursor) key() []byte            { return c.items[c.at].key }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // TestMemoryRangeReadsStandStill: a cursor over a range sees what was there when it was made, and keeps nobody out.
@@ -17,7 +18,7 @@ func TestMemoryRangeReadsStandStill(t *testing.T) {
 	for n := range 3 * memChunk {
 		write(2 * n)
 	}
-	lower, upper := appendRangeBounds(nil, nil, memoryTable, everything)
+	lower, upper := keys.AppendRangeBounds(nil, nil, memoryTable, everything)
 	c := newMemCursor(table, lower, upper, false)
 	seen := 0
 	for ok := c.seekGE(lower); ok; ok = c.next() {
@@ -35,8 +36,8 @@ func TestMemoryWritersWaitForPartitionReads(t *testing.T) {
 	table := newMemTable(new(fullKeys))
 	m := insert(memoryTable, "k", "a", 1, "v")
 	table.apply([]row.Mutation{m}, memoryTable)
-	prefix := appendPrefix(nil, memoryTable, m.Token, m.Key)
-	c := newMemCursor(table, prefix, appendPrefixEnd(nil, prefix), true)
+	prefix := keys.AppendPrefix(nil, memoryTable, m.Token, m.Key)
+	c := newMemCursor(table, prefix, keys.AppendPrefixEnd(nil, prefix), true)
 	written := make(chan struct{})
 	go func() {
 		table.apply([]row.Mutation{insert(memoryTable, "k", "b", 1, "v")}, memoryTable)

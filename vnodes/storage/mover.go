@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -87,7 +88,7 @@ func (m *Tablespaces) storedFiles() ([]storedFile, error) {
 			continue
 		}
 		delete(located, f.name) // of virtual SSTables that share a file, the first decides
-		id := tableOfBound(files[i].Smallest.UserKey)
+		id := keys.TableOfBound(files[i].Smallest.UserKey)
 		if f.home = f.at; l != nil {
 			f.home, f.mixed = l.homeOf(&files[i])
 		}
@@ -112,7 +113,7 @@ func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string
 	sizes := make(map[uint64]uint64, len(known))
 	defer m.blobSizes.Store(sizes)
 	for i := range files {
-		id := tableOfBound(files[i].Smallest.UserKey)
+		id := keys.TableOfBound(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
 			if _, listed := sizes[number]; listed { // many SSTables refer to it
 				continue

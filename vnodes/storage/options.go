@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -142,8 +143,8 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		FS:                          fs,
 		Lock:                        e.lock,
 		Cache:                       e.cache,
-		Comparer:                    comparer,
-		Merger:                      merger,
+		Comparer:                    keys.Comparer,
+		Merger:                      keys.Merger,
 		FormatMajorVersion:          formatMajorVersion,
 		Logger:                      pebbleLogger{e},
 		EventListener:               e.eventListener(),
@@ -163,7 +164,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		p.Levels[i].IndexBlockSize = indexBlockBytes
 		p.Levels[i].FilterPolicy = upperFilters{bloomBits, &e.blobs}
 	}
-	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(endsWithHeaderMarker))
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(keys.EndsWithHeaderMarker))
 	p.Levels[lastLevel].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.

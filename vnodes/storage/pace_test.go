@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // TestPaceOf: as they come until half of what stops them waits, then ever slower, never not at all.
@@ -194,7 +195,7 @@ func TestCompactRested(t *testing.T) {
 			levels, err := e.db.SSTables()
 			check(t, err)
 			for i := range levels[level] {
-				if tableOf(levels[level][i].Smallest.UserKey) == testTable {
+				if keys.TableOf(levels[level][i].Smallest.UserKey) == testTable {
 					n++
 				}
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // Placement puts a table, with its indexes and views, in a tablespace.
@@ -97,7 +98,7 @@ func (m *Tablespaces) ageLayout() {
 func (m *Tablespaces) layOut(wanted map[row.StorageID]Placement) *layout {
 	l := &layout{wanted: wanted, guards: map[row.StorageID]*spaceGuard{}}
 	whole := func(id row.StorageID, name string) {
-		lower, upper := tableSpan(id)
+		lower, upper := keys.TableSpan(id)
 		l.spans = append(l.spans, placedSpan{lower, upper, name})
 	}
 	tables := m.tables.Load()

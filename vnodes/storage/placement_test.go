@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -68,7 +69,7 @@ func wantPlaced(t *testing.T, e *Engine, id row.StorageID, dir string) {
 	files := must(e.files())
 	for i := range files {
 		f := &files[i]
-		if path := e.placement.realPath(e.pathOf(f)); tableOf(f.Smallest.UserKey) <= id && id <= tableOf(f.Largest.UserKey) &&
+		if path := e.placement.realPath(e.pathOf(f)); keys.TableOf(f.Smallest.UserKey) <= id && id <= keys.TableOf(f.Largest.UserKey) &&
 			!strings.HasPrefix(path, dir) {
 			t.Errorf("table %d has keys in %s", id, path)
 		}
@@ -166,7 +167,7 @@ func TestOldWindowsMove(t *testing.T) {
 					at, found := windowAt(&d, window*d.Window), false
 					for i := range files {
 						f := &files[i]
-						if tableOf(f.Smallest.UserKey) != seriesTable || at < areaOf(f.Smallest.UserKey) || at > areaOf(f.Largest.UserKey) {
+						if keys.TableOf(f.Smallest.UserKey) != seriesTable || at < areaOf(f.Smallest.UserKey) || at > areaOf(f.Largest.UserKey) {
 							continue
 						}
 						path := e.placement.realPath(e.pathOf(f))

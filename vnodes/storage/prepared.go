@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -79,7 +80,7 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 	defer e.leave()
 	defer p.steps.End()
 	defer budget.Recover(&err, "preparing rows")
-	lower, upper := tableSpan(p.table.id)
+	lower, upper := keys.TableSpan(p.table.id)
 	stored, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
@@ -109,18 +110,18 @@ func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
 
 func (p *preparedRows) addRows(m *row.Mutation, stored iterator) error {
 	p.table.seeRows(m)
-	p.key = appendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
+	p.key = keys.AppendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
 	prefix := len(p.key)
 	if continues := bytes.HasPrefix(p.rows.last, p.key); continues && !bytes.Equal(m.Header, p.header) {
 		return errors.New("the parts of a partition have different headers")
 	} else if p.header = append(p.header[:0], m.Header...); !continues && len(m.Header) > 0 {
 		p.overwritten++
-		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, markerHeader), m.Header)); err != nil {
+		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, keys.MarkerHeader), m.Header)); err != nil {
 			return err
 		}
 	}
 	for _, r := range m.Rows {
-		p.key = append(append(p.key[:prefix], markerRow), r.Clustering...)
+		p.key = append(append(p.key[:prefix], keys.MarkerRow), r.Clustering...)
 		if p.indexes != nil && stored.Valid() && bytes.Compare(stored.Key(), p.key) <= 0 &&
 			stored.SeekGE(p.key) && bytes.Equal(stored.Key(), p.key) {
 			p.overwritten++
@@ -145,7 +146,7 @@ func (p *preparedRows) allowHeaders() error {
 		return nil
 	}
 	t.headers.Store(true)
-	err := p.e.verdict(p.e.db.Set(appendSystemKey(nil, spaceEngine, headersName(t.id)), nil, pebble.Sync))
+	err := p.e.verdict(p.e.db.Set(keys.AppendSystem(nil, keys.SpaceEngine, headersName(t.id)), nil, pebble.Sync))
 	if err == nil {
 		t.headersLogged.Store(true)
 	}
@@ -234,7 +235,7 @@ func (p *preparedRows) admit(t *table) error {
 	for _, watch := range log.watches { // The files may have any entry of the table.
 		watched := len(watch.unwritten)
 		maps.DeleteFunc(watch.unwritten, func(key string, _ bool) bool {
-			x := now.indexes[tableOf([]byte(key))]
+			x := now.indexes[keys.TableOf([]byte(key))]
 			return x != nil && x.Table == t.id
 		})
 		missed += int64(watched - len(watch.unwritten))
@@ -266,7 +267,7 @@ type preparedFiles struct {
 
 func (f *preparedFiles) add(key, value []byte) error {
 	p := f.owner
-	if f.writer != nil && tableOf(key) != tableOf(f.last) { // Indexes are dropped one by one.
+	if f.writer != nil && keys.TableOf(key) != keys.TableOf(f.last) { // Indexes are dropped one by one.
 		if err := f.endFile(); err != nil {
 			return err
 		}

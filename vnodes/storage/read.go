@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -312,14 +313,14 @@ func (r *reader) setLimits() {
 func (r *reader) setBounds() (empty bool, err error) {
 	s, after := r.spec, r.spec.After
 	if s.Key != nil {
-		r.prefix = appendPrefix(r.prefix, s.Storage, s.Token, s.Key)
+		r.prefix = keys.AppendPrefix(r.prefix, s.Storage, s.Token, s.Key)
 		r.resumeInside(after)
 		return after != nil && after.Done, nil
 	}
 	if s.Range.Start >= s.Range.End {
 		return false, fmt.Errorf("range (%d, %d] wraps around the ring: split it in two", s.Range.Start, s.Range.End)
 	}
-	r.lower, r.upper = appendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
+	r.lower, r.upper = keys.AppendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
 	r.endUntil(s.Local.Until)
 	if s.Within != nil {
 		r.narrow(s.Within)
@@ -330,10 +331,10 @@ func (r *reader) setBounds() (empty bool, err error) {
 	if after == nil || s.Descending() {
 		return bytes.Compare(r.lower, r.upper) >= 0, nil
 	}
-	r.resumePrefix = appendPrefix(r.resumePrefix, s.Storage, after.Token, after.Key)
+	r.resumePrefix = keys.AppendPrefix(r.resumePrefix, s.Storage, after.Token, after.Key)
 	r.seek = append(r.seek[:0], r.resumePrefix...)
 	if after.Done {
-		r.seek = appendPrefixEnd(r.seek[:0], r.resumePrefix)
+		r.seek = keys.AppendPrefixEnd(r.seek[:0], r.resumePrefix)
 		r.resumePrefix = r.resumePrefix[:0]
 	}
 	if bytes.Compare(r.seek, r.lower) > 0 {
@@ -348,11 +349,11 @@ func (r *reader) endUntil(until *row.Position) {
 	if until == nil {
 		return
 	}
-	end := appendPrefix(nil, r.spec.Storage, until.Token, until.Key)
+	end := keys.AppendPrefix(nil, r.spec.Storage, until.Token, until.Key)
 	if until.Done {
-		end = appendPrefixEnd(nil, end)
+		end = keys.AppendPrefixEnd(nil, end)
 	} else {
-		end = append(append(append(end, markerRow), until.Clustering...), 0) // the next key after Clustering
+		end = append(append(append(end, keys.MarkerRow), until.Clustering...), 0) // the next key after Clustering
 	}
 	if bytes.Compare(end, r.upper) < 0 {
 		r.upper = end
@@ -379,11 +380,11 @@ func (r *reader) resumeInside(after *row.Position) {
 // partitionBounds are the keys between which lies what is asked for of one partition.
 func (r *reader) partitionBounds() {
 	slices := r.spec.Slices
-	r.lower = append(append(r.lower[:0], r.prefix...), markerHeader)
+	r.lower = append(append(r.lower[:0], r.prefix...), keys.MarkerHeader)
 	if n := len(slices); n > 0 && slices[n-1].End != nil {
-		r.upper = append(append(append(r.upper[:0], r.prefix...), markerRow), slices[n-1].End...)
+		r.upper = append(append(append(r.upper[:0], r.prefix...), keys.MarkerRow), slices[n-1].End...)
 	} else {
-		r.upper = appendPrefixEnd(r.upper[:0], r.prefix)
+		r.upper = keys.AppendPrefixEnd(r.upper[:0], r.prefix)
 	}
 }
 
@@ -451,7 +452,7 @@ func (r *reader) readRange() error {
 	for r.ok = r.firstPartition(func() bool { return r.cur.seekGE(r.lower) }); r.ok && !r.stopped; {
 		key := r.cur.key()
 		n := 0
-		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
+		if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], key); n == 0 || n == len(key) {
 			return unknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
@@ -493,13 +494,13 @@ func (r *reader) skipPartition() error {
 }
 
 func unknownMarker(key []byte) error {
-	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, keyFormatter(key))
+	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, keys.Formatter(key))
 }
 
 // leavePartition goes to the first entry of the next partition.
 func (r *reader) leavePartition() {
 	if u := r.spec.Local.Until; r.spec.Reverse || (u != nil && !u.Done) { // Pebble refuses NextPrefix when a partition is cut by the upper bound
-		r.ok = r.cur.seekGE(appendPrefixEnd(r.seek[:0], r.prefix))
+		r.ok = r.cur.seekGE(keys.AppendPrefixEnd(r.seek[:0], r.prefix))
 		return
 	}
 	if r.ok && bytes.HasPrefix(r.cur.key(), r.prefix) { // it may be there already
@@ -546,7 +547,7 @@ func (r *reader) readForward() (outside bool, err error) {
 		if !bytes.HasPrefix(key, r.prefix) {
 			return true, nil
 		}
-		if key[head-1] != markerRow {
+		if key[head-1] != keys.MarkerRow {
 			return false, unknownMarker(key)
 		}
 		clustering := key[head:]
@@ -585,7 +586,7 @@ func (r *reader) readForward() (outside bool, err error) {
 
 // seekRow goes to the first row of the partition at or after a clustering key.
 func (r *reader) seekRow(clustering []byte) bool {
-	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), clustering...)
+	r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), clustering...)
 	if r.spec.Key != nil {
 		return r.cur.seekPrefixGE(r.seek)
 	}
@@ -613,17 +614,17 @@ func (r *reader) sliceBackward(s storeapi.Slice) (done bool, err error) {
 		end = r.to
 	}
 	if end == nil {
-		r.seek = appendPrefixEnd(r.seek[:0], r.prefix)
+		r.seek = keys.AppendPrefixEnd(r.seek[:0], r.prefix)
 	} else {
-		r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), end...)
+		r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), end...)
 	}
 	head := len(r.prefix) + 1
 	for r.ok = r.cur.seekLT(r.seek); r.ok; r.ok = r.cur.prev() {
 		key := r.cur.key()
-		if !bytes.HasPrefix(key, r.prefix) || key[head-1] == markerHeader || bytes.Compare(key[head:], s.Start) < 0 {
+		if !bytes.HasPrefix(key, r.prefix) || key[head-1] == keys.MarkerHeader || bytes.Compare(key[head:], s.Start) < 0 {
 			return false, nil
 		}
-		if key[head-1] != markerRow {
+		if key[head-1] != keys.MarkerRow {
 			return false, unknownMarker(key)
 		}
 		if done, err := r.row(key[head:]); done || err != nil {

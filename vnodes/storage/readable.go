@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -122,7 +123,7 @@ func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edi
 		return err
 	}
 	w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(file), sstable.WriterOptions{
-		Comparer: comparer, MergerName: mergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
+		Comparer: keys.Comparer, MergerName: keys.MergerName, TableFormat: formatMajorVersion.MaxTableFormat(),
 		DisableValueBlocks: true,
 	})
 	var references uint64

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -23,8 +24,8 @@ func (r *reader) getWithHeader() bool {
 	if r.direct == nil || r.match != nil || r.core.headers.find(r.prefix) != nil {
 		return false
 	}
-	r.lower = append(append(r.lower[:0], r.prefix...), markerHeader)
-	r.upper = append(append(append(r.upper[:0], r.prefix...), markerRow), r.firstRow()...)
+	r.lower = append(append(r.lower[:0], r.prefix...), keys.MarkerHeader)
+	r.upper = append(append(append(r.upper[:0], r.prefix...), keys.MarkerRow), r.firstRow()...)
 	header, entries, ok := r.direct.GetWithHeader(r.lower, r.upper, minCachedOperandBytes)
 	if !ok {
 		return false
@@ -54,10 +55,10 @@ func (r *reader) readPartition(from source, t *table) error {
 		r.disk.fence = r.lower // liftFence seeks the first row
 	case r.spec.Reverse:
 		if t.headers.Load() {
-			r.ok = r.cur.seekGE(append(append(r.seek[:0], r.prefix...), markerHeader))
+			r.ok = r.cur.seekGE(append(append(r.seek[:0], r.prefix...), keys.MarkerHeader))
 		}
 	case t.headers.Load() || len(start) == 0:
-		r.ok = r.cur.seekPrefixGE(append(append(r.seek[:0], r.prefix...), markerHeader))
+		r.ok = r.cur.seekPrefixGE(append(append(r.seek[:0], r.prefix...), keys.MarkerHeader))
 	default:
 		r.ok = r.seekRow(start)
 	}
@@ -78,7 +79,7 @@ func (r *reader) beginPartition() error {
 	if r.cached != nil {
 		r.header = r.cached.rest
 		r.useHeader()
-	} else if r.ok && r.cur.key()[len(r.prefix)] == markerHeader {
+	} else if r.ok && r.cur.key()[len(r.prefix)] == keys.MarkerHeader {
 		if err := r.decodeHeader(); err != nil {
 			return err
 		}

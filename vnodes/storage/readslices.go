@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -63,5 +64,5 @@ func (r *reader) loadSlices(wave []storeapi.Slice) {
 }
 
 func (r *reader) keyOfRow(clustering []byte) []byte {
-	return slices.Concat(r.prefix, []byte{markerRow}, clustering)
+	return slices.Concat(r.prefix, []byte{keys.MarkerRow}, clustering)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // OpenRemains opens a damaged store that will never serve again, for reads of the rows in its sound blocks. It removes
@@ -48,7 +49,7 @@ func openRemains(
 	for _, id := range tables {
 		kinds[id] = OnDisk
 	}
-	if err := e.SetTables(kinds, maxStorageID); err != nil {
+	if err := e.SetTables(kinds, keys.MaxStorageID); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
 	return e, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 func TestACutRewritesNothingBetweenTheDamageAndOtherWrites(t *testing.T) {
@@ -18,7 +19,7 @@ func TestACutRewritesNothingBetweenTheDamageAndOtherWrites(t *testing.T) {
 	defer func() { check(t, e.Close()) }()
 	check(t, e.SetTables(map[row.StorageID]TableKind{damaged: OnDisk, between: OnDisk, written: OnDisk}, written))
 	filesOf := func(id row.StorageID) []pebble.SSTableInfo {
-		return slices.Concat(must(e.db.SSTables(pebble.WithKeyRangeFilter(tableSpan(id))))...)
+		return slices.Concat(must(e.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(id))))...)
 	}
 	for id := damaged; id <= written; id++ {
 		writeRandom(t, e, id, 0, 400, 200)

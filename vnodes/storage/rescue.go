@@ -16,6 +16,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -49,7 +50,7 @@ type RescuedFile struct {
 // lostKeys is a range of keys, with both ends.
 type lostKeys struct{ First, Last []byte }
 
-var anyKeys = lostKeys{make([]byte, storageBytes), bytes.Repeat([]byte{0xFF}, storageBytes)}
+var anyKeys = lostKeys{make([]byte, keys.StorageBytes), bytes.Repeat([]byte{0xFF}, keys.StorageBytes)}
 
 func (k lostKeys) meets(r pebble.KeyRange) bool {
 	return bytes.Compare(k.First, r.End) < 0 && bytes.Compare(r.Start, k.Last) <= 0
@@ -61,22 +62,22 @@ func (f RescuedFile) lostAmong(r pebble.KeyRange) bool {
 
 // LostEntries reports whether system entries with a prefix may have lost a write.
 func (f RescuedFile) LostEntries(prefix string) bool {
-	return f.lostAmong(entriesWith(spaceSystem, prefix))
+	return f.lostAmong(entriesWith(keys.SpaceSystem, prefix))
 }
 
 // LostSpans returns the parts of a table that may have lost a write with a file.
 func (in *Integrity) LostSpans(f RescuedFile, id row.StorageID) (spans []Span) {
 	whole := wholeTable(id)
-	keys := whole.keys()
+	bounds := whole.keys()
 	for _, k := range f.Lost {
-		if !k.meets(keys) || bytes.Equal(k.Last, keys.Start) { // that is the end of a range deletion
+		if !k.meets(bounds) || bytes.Equal(k.Last, bounds.Start) { // that is the end of a range deletion
 			continue
 		}
-		if bytes.Compare(k.First, keys.Start) < 0 {
-			k.First = keys.Start
+		if bytes.Compare(k.First, bounds.Start) < 0 {
+			k.First = bounds.Start
 		}
-		if bytes.Compare(k.Last, keys.End) >= 0 {
-			k.Last = appendToken(nil, id, whole.Last)
+		if bytes.Compare(k.Last, bounds.End) >= 0 {
+			k.Last = keys.AppendToken(nil, id, whole.Last)
 		}
 		spans = append(spans, in.spansOf(k.First, k.Last)...)
 	}
@@ -245,7 +246,7 @@ func (r *rescue) replace(path string, content []byte, why error, lost []lostKeys
 // replaceSSTables is step 2.
 func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
 	files, err := in.files()
-	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return tableOfBound(f.Smallest.UserKey) != 0 })
+	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return keys.TableOfBound(f.Smallest.UserKey) != 0 })
 	if err != nil {
 		return err
 	}
@@ -270,7 +271,7 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 	files, err := e.files()
 	highest := row.StorageID(0)
 	for i := 0; err == nil && i < len(files); i++ {
-		if highest = max(highest, tableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
+		if highest = max(highest, keys.TableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
 			err = e.renew(ctx, &files[i])
 		}
 	}
@@ -287,12 +288,12 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 	// Row sizes are estimates, and any scrub voids seals and zones. That leaves the header flags and the indexes.
 	b := e.db.NewBatch()
 	for id := highest; id > 0; id-- {
-		if flag := entriesWith(spaceEngine, headersName(id)); r.lostAmong(flag) {
+		if flag := entriesWith(keys.SpaceEngine, headersName(id)); r.lostAmong(flag) {
 			_ = b.Set(flag.Start, nil, nil) // fails only for indexed batches
 		}
 	}
-	err = e.scanSpace(spaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
-		state, id := entriesWith(spaceEngine, name), tableOfBound([]byte(name[len(indexPrefix):]))
+	err = e.scanSpace(keys.SpaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
+		state, id := entriesWith(keys.SpaceEngine, name), keys.TableOfBound([]byte(name[len(indexPrefix):]))
 		if r.lostAmong(state) || r.lostAmong(wholeTable(id).keys()) {
 			_ = b.Delete(state.Start, nil) // the index is built again
 		}
@@ -304,6 +305,6 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 // StoresAbove reports whether any table or index with a higher id has data.
 func (in *Integrity) StoresAbove(id row.StorageID) (bool, error) {
 	files, err := in.files()
-	_, end := tableSpan(id)
+	_, end := keys.TableSpan(id)
 	return slices.ContainsFunc(files, func(f pebble.SSTableInfo) bool { return bytes.Compare(f.Largest.UserKey, end) > 0 }), err
 }

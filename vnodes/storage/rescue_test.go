@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -41,7 +42,7 @@ func newKilledStore(t *testing.T) killedStore {
 	manifest, _ := e.fs.witness.manifest()
 	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, manifestName(manifest))}
 	for _, f := range must(e.files()) {
-		if tableOf(f.Smallest.UserKey) == 0 {
+		if keys.TableOf(f.Smallest.UserKey) == 0 {
 			s.entries = e.pathOf(&f)
 		}
 	}
@@ -207,7 +208,7 @@ func TestRescueRestoresALargeEntry(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
 	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(storeapi.Pair{Key: "schema/1", Value: value})))
-	check(t, e.db.Delete(appendSystemKey(nil, spaceSystem, "schema/1"), nil))
+	check(t, e.db.Delete(keys.AppendSystem(nil, keys.SpaceSystem, "schema/1"), nil))
 	if !must(e.copied.restore()) || !bytes.Equal(must(e.GetSystem("schema/1")), value) {
 		t.Error("the entry was not restored")
 	}

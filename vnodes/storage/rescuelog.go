@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -165,14 +166,14 @@ func keysOfBatch(batch []byte) (keys []lostKeys) {
 }
 
 // joinLost sorts keys, and applies maxLostKeys.
-func joinLost(keys []lostKeys) (joined []lostKeys) {
-	slices.SortFunc(keys, func(a, b lostKeys) int { return bytes.Compare(a.First, b.First) })
+func joinLost(lost []lostKeys) (joined []lostKeys) {
+	slices.SortFunc(lost, func(a, b lostKeys) int { return bytes.Compare(a.First, b.First) })
 	byTable := map[uint32][]lostKeys{}
-	for _, k := range keys {
+	for _, k := range lost {
 		if bytes.Equal(k.Last, anyKeys.Last) {
 			return []lostKeys{anyKeys}
 		}
-		id := uint32(tableOfBound(k.First))
+		id := uint32(keys.TableOfBound(k.First))
 		byTable[id] = append(byTable[id], k)
 	}
 	for _, id := range slices.Sorted(maps.Keys(byTable)) {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -81,11 +82,11 @@ func (f *follower) seek(op uint32) bool {
 			continue
 		}
 		n := 0
-		f.token, f.key, n = parseKey(f.key[:0], key)
-		if n == 0 || n == len(key) || key[n] != markerRow {
+		f.token, f.key, n = keys.Parse(f.key[:0], key)
+		if n == 0 || n == len(key) || key[n] != keys.MarkerRow {
 			return false
 		}
-		f.storage, f.clustering, f.value = tableOf(key), key[n+1:], value
+		f.storage, f.clustering, f.value = keys.TableOf(key), key[n+1:], value
 		return true
 	}
 }

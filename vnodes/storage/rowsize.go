@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -124,7 +125,7 @@ func (w *write) logRowSize(t *table, token vnodes.Token) {
 	if mib := buckets[i].largest.Load(); mib > buckets[i].logged.Load() {
 		buckets[i].logged.Store(mib)
 		name := rowSizeName(t.id) + string([]byte{byte(i >> 8), byte(i), byte(mib)})
-		_ = w.batch.Set(appendSystemKey(nil, spaceEngine, name), nil, nil) // fails only for indexed batches
+		_ = w.batch.Set(keys.AppendSystem(nil, keys.SpaceEngine, name), nil, nil) // fails only for indexed batches
 	}
 }
 
@@ -136,16 +137,16 @@ func rowSizeName(id row.StorageID) string {
 // loadRowSizes reads the entries of all tables. Those of one bucket ascend.
 func (e *Engine) loadRowSizes() error {
 	e.mu.rowSizes = make(map[row.StorageID]*sizeBuckets)
-	return e.scanSpace(spaceEngine, rowSizePrefix, "", func(name string, _ []byte) bool {
+	return e.scanSpace(keys.SpaceEngine, rowSizePrefix, "", func(name string, _ []byte) bool {
 		rest := []byte(name[len(rowSizePrefix):])
-		if len(rest) != storageBytes+3 {
+		if len(rest) != keys.StorageBytes+3 {
 			return true
 		}
-		id, mib := row.StorageID(binary.BigEndian.Uint32(rest)), uint32(rest[storageBytes+2])
+		id, mib := row.StorageID(binary.BigEndian.Uint32(rest)), uint32(rest[keys.StorageBytes+2])
 		if e.mu.rowSizes[id] == nil {
 			e.mu.rowSizes[id] = new(sizeBuckets)
 		}
-		bucket := &e.mu.rowSizes[id][binary.BigEndian.Uint16(rest[storageBytes:])%(1<<sizeBucketBits)]
+		bucket := &e.mu.rowSizes[id][binary.BigEndian.Uint16(rest[keys.StorageBytes:])%(1<<sizeBucketBits)]
 		bucket.largest.Store(mib)
 		bucket.logged.Store(mib)
 		return true

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -145,7 +146,7 @@ func (s *sweep) lookAtRun(ctx context.Context, r *run, upper []byte) (err error)
 			return nil
 		}
 		_ = s.steps.Add(ctx, 1+len(value)/stepBytes) // the pace reports that ctx has ended
-		token, scratch, _ := parseKey(partition[:0], key)
+		token, scratch, _ := keys.Parse(partition[:0], key)
 		r.bytes, r.slots[doubtSlot(s.t.id, token)], partition = r.bytes+entryBytes(key, value), true, scratch
 		if len(value) > smallBytes {
 			s.e.hot.full.learn(xxhash.Sum64(key), 0)
@@ -157,8 +158,8 @@ func (s *sweep) lookAtRun(ctx context.Context, r *run, upper []byte) (err error)
 
 // leavesNothing reports whether a key may be in a run.
 func (s *sweep) leavesNothing(key, value []byte) bool {
-	n, covered := splitKey(key), row.NoDeletion
-	if n == len(key) || key[n] != markerRow {
+	n, covered := keys.Split(key), row.NoDeletion
+	if n == len(key) || key[n] != keys.MarkerRow {
 		return false
 	}
 	if s.headerKey != nil {

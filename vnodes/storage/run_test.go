@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -48,7 +49,7 @@ func expiredTable(tb testing.TB, rows, size int) *Engine {
 			ms = nil
 		}
 	}
-	lower, upper := tableSpan(testTable)
+	lower, upper := keys.TableSpan(testTable)
 	check(tb, e.db.Compact(tb.Context(), lower, upper, false))
 	return e
 }
@@ -167,7 +168,7 @@ func TestRunBesideTheCollapseOfALargeRow(t *testing.T) {
 		return nil
 	}))()
 	m := fresh(500)
-	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(append(appendPrefix(nil, testTable, m.Token, m.Key), markerRow), m.Rows[0].Clustering...)}))
+	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(append(keys.AppendPrefix(nil, testTable, m.Token, m.Key), keys.MarkerRow), m.Rows[0].Clustering...)}))
 	if n := stored(t, e, testTable); n > 0 {
 		t.Errorf("%d keys are back", n)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -159,11 +160,11 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 // and the store has kept the rest.
 func (s *salvage) needs(e *direct.Entry) bool {
 	key := e.Key.UserKey
-	if len(key) < fixedBytes || e.Blob != nil || tableOf(key) == 0 || s.in.series.has(tableOf(key)) {
+	if len(key) < keys.FixedBytes || e.Blob != nil || keys.TableOf(key) == 0 || s.in.series.has(keys.TableOf(key)) {
 		return true
 	}
-	token := tokenOfBound(key)
-	at := Span{tableOf(key), token, token}
+	token := keys.TokenOfBound(key)
+	at := Span{keys.TableOf(key), token, token}
 	return slices.ContainsFunc(s.cut.Lost, func(lost Span) bool { return lost.includes(at) })
 }
 
@@ -222,7 +223,7 @@ func (s *salvage) release(ctx context.Context, span Span, next *row.Mutation) (e
 	if isSeries && next.Token == span.First || s.unreadable != nil {
 		return nil
 	}
-	cuts := []pebble.KeyRange{{Start: span.keys().Start, End: appendPrefix(nil, span.Storage, next.Token, next.Key)}}
+	cuts := []pebble.KeyRange{{Start: span.keys().Start, End: keys.AppendPrefix(nil, span.Storage, next.Token, next.Key)}}
 	if isSeries {
 		cuts, err = s.from.series.bounds(span.Storage, Span{span.Storage, span.First, next.Token - 1}.Range())
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -114,7 +115,7 @@ func TestOnlyDoubtfulRowsAreWithheld(t *testing.T) {
 	var deleted []row.Mutation
 	for i := range purged { // as a sweep does
 		m := insert(testTable, fmt.Sprint(i), "c", 1, "")
-		check(t, e.db.Delete(append(appendPrefix(nil, testTable, m.Token, m.Key), markerRow, 'c'), nil))
+		check(t, e.db.Delete(append(keys.AppendPrefix(nil, testTable, m.Token, m.Key), keys.MarkerRow, 'c'), nil))
 		deleted = append(deleted, m)
 	}
 	check(t, disk.FlipBit(fs, flushedFile(t, e), 0.1))
@@ -266,7 +267,7 @@ func TestSalvageNeedsNoSystemEntriesOfItsCheckpoint(t *testing.T) {
 		files := must(kept.files())
 		check(t, kept.Close())
 		for _, f := range files {
-			if tableOf(f.Smallest.UserKey) == 0 {
+			if keys.TableOf(f.Smallest.UserKey) == 0 {
 				spoil(t, fs, kept.pathOf(&f), flipAt(20))
 			}
 		}

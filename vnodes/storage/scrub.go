@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // Damage is a file that doesn't hold what was written to it.
@@ -128,7 +129,7 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 	blobs := slices.DeleteFunc(allBlobs(files), skipped)
 	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return skipped(uint64(f.BackingSSTNum)) })
 	slices.SortStableFunc(files, func(a, b pebble.SSTableInfo) int { // system entries first: their damage is final
-		return cmp.Compare(tableOf(a.Smallest.UserKey), tableOf(b.Smallest.UserKey))
+		return cmp.Compare(keys.TableOf(a.Smallest.UserKey), keys.TableOf(b.Smallest.UserKey))
 	})
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
@@ -206,7 +207,7 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Dam
 	if why == nil {
 		return nil, nil
 	}
-	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: tableOf(f.Smallest.UserKey) == 0}
+	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: keys.TableOf(f.Smallest.UserKey) == 0}
 	if unsound.First != nil {
 		in.loseKeys(d, unsound)
 	} else if err := in.assess(ctx, d); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -61,7 +62,7 @@ func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 		fs, r, spec := disk.Crashable(), rand.New(rand.NewPCG(uint64(seed), 0)), storeapi.ReadSpec{Storage: testTable, Range: everything}
 		e := layered(t, fs)
 		before := readAll(t, e, spec)
-		files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Largest.UserKey) == 0 })
+		files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return keys.TableOf(f.Largest.UserKey) == 0 })
 		check(t, e.Close())
 		kind, hit := seed%6, r.Perm(len(files))[:1+r.IntN(2)]
 		for _, i := range hit {
@@ -93,7 +94,7 @@ func TestVotesAreNotCutOut(t *testing.T) {
 	fs := disk.Crashable()
 	e := layered(t, fs)
 	defer func() { check(t, e.Close()) }()
-	files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return tableOf(f.Smallest.UserKey) != 0 })
+	files := slices.DeleteFunc(must(e.files()), func(f pebble.SSTableInfo) bool { return keys.TableOf(f.Smallest.UserKey) != 0 })
 	spoil(t, fs, e.pathOf(&files[0]), func(b []byte) []byte { b[3] ^= 1; return b })
 	if damage := scrubbed(t, e); !errors.Is(e.Integrity.CutOutDamage(t.Context(), damage), storeapi.ErrCorrupt) || len(damage[0].Spans) > 0 {
 		t.Error(damage)

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -132,7 +133,7 @@ const (
 )
 
 func seriesKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, seriesPrefix), uint32(id))
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, seriesPrefix), uint32(id))
 }
 
 func seriesEntry(d *series.Definition) []byte {
@@ -169,10 +170,10 @@ func (st *seriesTables) newStore(id row.StorageID, d *series.Definition) *series
 // what is damaged.
 func (st *seriesTables) load(o *Options) (err error) {
 	stores := st.all()
-	scan := st.scanSpace(spaceEngine, seriesPrefix, "", func(name string, value []byte) bool {
+	scan := st.scanSpace(keys.SpaceEngine, seriesPrefix, "", func(name string, value []byte) bool {
 		var d *series.Definition
 		if d, err = parseSeriesEntry(value); err == nil {
-			id := tableOf([]byte(name[len(seriesPrefix):]))
+			id := keys.TableOf([]byte(name[len(seriesPrefix):]))
 			stores[id] = st.newStore(id, d)
 		}
 		return err == nil

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -75,16 +76,16 @@ func (c *seriesCursor) beginRows(from []byte) {
 // locate splits a key or a bound of an ordinary table into the first series that may have a key at or after it, and what
 // follows that series' prefix. It reports false behind the table's end.
 func (c *seriesCursor) locate(key []byte) (name series.Name, rest []byte, ok bool) {
-	if len(key) < fixedBytes {
+	if len(key) < keys.FixedBytes {
 		return name, nil, false
 	}
-	name.Token, c.room = vnodes.Token(binary.BigEndian.Uint64(key[storageBytes:])^signBit), c.room[:0]
-	for i := fixedBytes; i < len(key); i++ {
+	name.Token, c.room = vnodes.Token(binary.BigEndian.Uint64(key[keys.StorageBytes:])^keys.SignBit), c.room[:0]
+	for i := keys.FixedBytes; i < len(key); i++ {
 		if key[i] != 0 {
 			c.room = append(c.room, key[i])
 			continue
 		}
-		if i++; key[i] == terminator[1] {
+		if i++; key[i] == keys.Terminator[1] {
 			rest = key[i+1:]
 			break
 		}
@@ -101,7 +102,7 @@ func (c *seriesCursor) isIn(key []byte) bool {
 
 // atHeader stands on the header of the walk's series.
 func (c *seriesCursor) atHeader() bool {
-	c.entry = append(appendPrefix(c.entry[:0], c.w.t.id, c.w.name.Token, c.w.name.Key), markerHeader)
+	c.entry = append(keys.AppendPrefix(c.entry[:0], c.w.t.id, c.w.name.Token, c.w.name.Key), keys.MarkerHeader)
 	c.prefix, c.rows = len(c.entry)-1, nil
 	return c.w.err == nil && bytes.Compare(c.entry, c.upper) < 0
 }
@@ -113,7 +114,7 @@ func (c *seriesCursor) atRow() bool {
 			return false
 		}
 	}
-	c.entry = append(append(c.entry[:c.prefix], markerRow), c.rows[0].Clustering...)
+	c.entry = append(append(c.entry[:c.prefix], keys.MarkerRow), c.rows[0].Clustering...)
 	return true
 }
 
@@ -143,7 +144,7 @@ func (c *seriesCursor) seekGE(key []byte) bool {
 		}
 	}
 	rest := key[c.prefix:]
-	if len(rest) == 0 || rest[0] == markerHeader {
+	if len(rest) == 0 || rest[0] == keys.MarkerHeader {
 		return c.atHeader()
 	}
 	return c.seekRow(rest[1:])

@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -20,7 +21,7 @@ func TestAnIntervalOfASeriesDecodesOnlyItsRows(t *testing.T) {
 		return &row.Position{Token: tokenOf(key), Key: key, Clustering: d.AppendTime(nil, time)}
 	}
 	spec := storeapi.ReadSpec{Storage: seriesTable, Range: everything, After: at(3100), Local: storeapi.LocalOptions{Until: at(3116)}}
-	lower, upper := appendRangeBounds(nil, nil, seriesTable, everything)
+	lower, upper := keys.AppendRangeBounds(nil, nil, seriesTable, everything)
 	var c seriesCursor
 	check(t, c.open(t.Context(), e.db, must(e.tables.Load().find(seriesTable)), &spec, upper))
 	if !c.seekGE(lower) || !c.next() || len(c.rows) != 17 || !bytes.Equal(c.rows[0].Clustering, spec.After.Clustering) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -43,17 +44,17 @@ type seriesExport struct {
 }
 
 func (x *seriesExport) Series(token vnodes.Token, key, header []byte, _ bool) error {
-	x.key = appendPrefix(x.key[:0], x.id, token, key)
+	x.key = keys.AppendPrefix(x.key[:0], x.id, token, key)
 	if x.prefix = len(x.key); len(header) == 0 {
 		return nil
 	}
-	return x.add(append(x.key, markerHeader), header)
+	return x.add(append(x.key, keys.MarkerHeader), header)
 }
 
 func (x *seriesExport) Takes(int, []byte, []byte) bool { return true }
 
 func (x *seriesExport) entry(clustering []byte, value []byte) error {
-	x.key = append(append(x.key[:x.prefix], markerRow), clustering...)
+	x.key = append(append(x.key[:x.prefix], keys.MarkerRow), clustering...)
 	return x.add(x.key, value)
 }
 
@@ -106,8 +107,8 @@ func (e *Engine) applySeriesTable(ctx context.Context, id row.StorageID, table [
 	}
 	err := eachOperand(table, func(key, value []byte) (err error) {
 		task.Checkpoint()
-		token, partition, n := parseKey(nil, key)
-		if key[n] == markerHeader {
+		token, partition, n := keys.Parse(nil, key)
+		if key[n] == keys.MarkerHeader {
 			header := operandMutation(key, value)
 			return e.ApplyParts(header.Split(nil))
 		}

@@ -9,9 +9,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
-// The keys of a series table. They fit the comparer as a row's key does (key.go), with an area in the place of the token
+// The keys of a series table. They fit the comparer as a row's key does (keys/keys.go), with an area in the place of the token
 // and the series' name in the place of the partition key. Numbers are big-endian, with the sign bit flipped.
 //
 //	| storage u32 | area i64 | name, escaped | 0x00 0x01 | marker u8 | suffix |        name: | token i64 | partition key |
@@ -77,23 +78,25 @@ func areasBefore(id row.StorageID, d *series.Definition, time int64) [2]pebble.K
 
 // appendArea appends what all keys of an area begin with.
 func appendArea(dst []byte, id row.StorageID, a area) []byte {
-	return appendToken(dst, id, vnodes.Token(a))
+	return keys.AppendToken(dst, id, vnodes.Token(a))
 }
 
 // areaOf is the area of a key that has one.
-func areaOf(key []byte) area { return area(binary.BigEndian.Uint64(key[storageBytes:]) ^ signBit) }
+func areaOf(key []byte) area {
+	return area(binary.BigEndian.Uint64(key[keys.StorageBytes:]) ^ keys.SignBit)
+}
 
 // appendName appends what follows the area in all keys of a series, up to the marker.
 func appendName(dst []byte, name series.Name) []byte {
-	var token [tokenBytes]byte
-	binary.BigEndian.PutUint64(token[:], uint64(name.Token)^signBit)
-	return append(appendEscaped(appendEscaped(dst, token[:]), name.Key), terminator...)
+	var token [keys.TokenBytes]byte
+	binary.BigEndian.PutUint64(token[:], uint64(name.Token)^keys.SignBit)
+	return append(appendEscaped(appendEscaped(dst, token[:]), name.Key), keys.Terminator...)
 }
 
 func appendEscaped(dst, b []byte) []byte {
 	for _, c := range b {
 		if dst = append(dst, c); c == 0 {
-			dst = append(dst, escapeByte)
+			dst = append(dst, keys.EscapeByte)
 		}
 	}
 	return dst
@@ -106,11 +109,11 @@ func appendSeriesPrefix(dst []byte, id row.StorageID, a area, name series.Name) 
 
 // parseName reads a key's series into room, which it returns. It reports false if the key names none.
 func parseName(room, key []byte) (name series.Name, _ []byte, ok bool) {
-	_, room, n := parseKey(room[:0], key)
-	if n == 0 || len(room) < tokenBytes {
+	_, room, n := keys.Parse(room[:0], key)
+	if n == 0 || len(room) < keys.TokenBytes {
 		return name, room, false
 	}
-	return series.Name{Token: vnodes.Token(binary.BigEndian.Uint64(room) ^ signBit), Key: room[tokenBytes:]}, room, true
+	return series.Name{Token: vnodes.Token(binary.BigEndian.Uint64(room) ^ keys.SignBit), Key: room[keys.TokenBytes:]}, room, true
 }
 
 // tokenIn is the token of the partition that a key of a table belongs to.
@@ -119,7 +122,7 @@ func (t *table) tokenIn(key []byte) vnodes.Token {
 		name, _, _ := parseName(nil, key)
 		return name.Token
 	}
-	token, _, _ := parseKey(nil, key)
+	token, _, _ := keys.Parse(nil, key)
 	return token
 }
 
@@ -128,11 +131,11 @@ func (t *table) appendHeaderPrefix(dst []byte, token vnodes.Token, key []byte) [
 	if t.series != nil {
 		return appendSeriesPrefix(dst, t.id, areaHeaders, series.Name{Token: token, Key: key})
 	}
-	return appendPrefix(dst, t.id, token, key)
+	return keys.AppendPrefix(dst, t.id, token, key)
 }
 
 func appendLogKey(dst []byte, id row.StorageID, sequence uint64) []byte {
-	dst = append(append(appendArea(dst, id, areaLog), terminator...), markerValue)
+	dst = append(append(appendArea(dst, id, areaLog), keys.Terminator...), markerValue)
 	return binary.BigEndian.AppendUint64(dst, sequence)
 }
 
@@ -147,12 +150,12 @@ func areaBounds(id row.StorageID, a area, r vnodes.Range) (lower, upper []byte) 
 
 // checkSeriesEntry checks all bytes of a chunk or a head entry, and its stored sums. Other entries pass.
 func checkSeriesEntry(key, value []byte) error {
-	if n := splitKey(key); n == len(key) || key[n] != markerValue {
+	if n := keys.Split(key); n == len(key) || key[n] != markerValue {
 		return nil
 	}
 	switch areaOf(key) {
 	case areaLog:
-		_, err := series.DecodeEntry(tableOf(key), value)
+		_, err := series.DecodeEntry(keys.TableOf(key), value)
 		return err
 	case areaSmall:
 		return series.VerifySmall(value)

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -264,7 +265,7 @@ func (l *seriesList) addArea(w *seriesWalk, a area) {
 			} else if w.t.series.closing.Load() {
 				w.err = storeapi.ErrClosed
 			}
-			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:splitKey(key)]...)
+			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:keys.Split(key)]...)
 			size += listedBytes + len(name.Key)
 		}
 		var times timeSpan

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // A chunk costs some 60 bytes and a seek, however few rows it has. So where a series has few rows in a window, they
@@ -154,6 +155,6 @@ func (p *packer) trimChunk(key []byte) error {
 		return err
 	}
 	_ = p.batch.Delete(key, nil) // batches that are not indexed take anything
-	p.prefix = append(p.prefix[:0], key[:splitKey(key)+1]...)
+	p.prefix = append(p.prefix[:0], key[:keys.Split(key)+1]...)
 	return p.putFulls(p.old, false)
 }

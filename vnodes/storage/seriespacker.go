@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -198,7 +199,7 @@ func (p *packer) dropSpan(span pebble.KeyRange) error {
 
 // bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
 func (st *seriesTables) bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
-	_, upper := tableSpan(id)
+	_, upper := keys.TableSpan(id)
 	it, err := lending(st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper}))
 	if err != nil {
 		return nil, err
@@ -222,7 +223,7 @@ func (st *seriesTables) deleteRange(s *seriesStore, r vnodes.Range) error {
 			return err
 		}
 		b := st.db.NewBatch()
-		for _, part := range unwrap(r) {
+		for _, part := range keys.Unwrap(r) {
 			spans, err := st.bounds(s.id, part)
 			if err != nil {
 				return errors.Join(err, b.Close())
@@ -239,7 +240,7 @@ func (st *seriesTables) deleteRange(s *seriesStore, r vnodes.Range) error {
 func (st *seriesTables) size(id row.StorageID, r vnodes.Range) (total uint64, err error) {
 	spans, err := st.bounds(id, r)
 	if r == allTokens { // one look at each file
-		_, upper := tableSpan(id)
+		_, upper := keys.TableSpan(id)
 		spans = []pebble.KeyRange{{Start: appendArea(nil, id, areaHeaders), End: upper}}
 	}
 	for i := 0; i < len(spans) && err == nil; i++ {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // unsoundChunks decodes a file's chunks and head entries, and computes their sums and rollups again. Checksums cannot
@@ -19,7 +20,7 @@ import (
 func (st *seriesTables) unsoundChunks(
 	ctx context.Context, r *sstable.Reader, f *pebble.SSTableInfo,
 ) (first, last []byte, why error) {
-	lowest, highest := tableOf(f.Smallest.UserKey), tableOf(f.Largest.UserKey)
+	lowest, highest := keys.TableOf(f.Smallest.UserKey), keys.TableOf(f.Largest.UserKey)
 	if !slices.ContainsFunc(st.sortedStores(), func(s *seriesStore) bool { return lowest <= s.id && s.id <= highest }) {
 		return nil, nil, nil
 	}
@@ -32,7 +33,7 @@ func (st *seriesTables) unsoundChunks(
 		if bytes.Compare(key, f.Largest.UserKey) > 0 {
 			break
 		}
-		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.has(tableOf(key)) {
+		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.has(keys.TableOf(key)) {
 			continue
 		}
 		value, _, err := kv.Value(nil)
@@ -55,10 +56,10 @@ func (st *seriesTables) unsoundChunks(
 // narrowToSeries limits damage that lies within one area of a series table to the tokens between its keys. Elsewhere it
 // costs the whole table, because the areas follow each other, and the log is not ordered by token.
 func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
-	id := tableOf(first)
+	id := keys.TableOf(first)
 	from, _, okFirst := parseName(nil, first)
 	to, _, okLast := parseName(nil, last)
-	if !st.has(id) || tableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
+	if !st.has(id) || keys.TableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
 	if st.enter() != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -63,7 +64,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 				}
 			}
 			s.census.endPartition(scan.Token, scan.Key, &before, 0)
-			if read += len(scan.Key) + fixedBytes; read >= seriesStepBytes || err != nil {
+			if read += len(scan.Key) + keys.FixedBytes; read >= seriesStepBytes || err != nil {
 				spec.After = &row.Position{Token: scan.Token, Key: bytes.Clone(scan.Key)}
 				break
 			}
@@ -159,7 +160,7 @@ func (s *sweep) rewriteChunks(p *packer, from []byte) (next []byte, read int, er
 				return nil, 0, unknownMarker(key)
 			}
 			w.goTo(name)
-			p.prefix = append(p.prefix[:0], key[:splitKey(key)+1]...)
+			p.prefix = append(p.prefix[:0], key[:keys.Split(key)+1]...)
 			if header, err = row.DecodeHeader(bytes.Clone(w.header())); err != nil {
 				return nil, 0, err
 			}

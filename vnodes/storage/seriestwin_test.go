@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -477,11 +478,11 @@ func (h *history) checkChunks() {
 		check(h.t, c.Open(value))
 		rows, _, err := c.AppendRows(nil, nil, 0, c.Rows, row.NoDeletion)
 		check(h.t, err)
-		first := append(slices.Clone(key[:splitKey(key)+1]), rows[0].Clustering...)
+		first := append(slices.Clone(key[:keys.Split(key)+1]), rows[0].Clustering...)
 		a := areaOf(key)
 		for _, e := range rows {
 			window := windowAt(&h.def, h.def.TimeAt(e.Clustering))
-			place := fmt.Sprintf("%x %d", key[fixedBytes:splitKey(key)], window)
+			place := fmt.Sprintf("%x %d", key[keys.FixedBytes:keys.Split(key)], window)
 			if other, seen := areas[place]; seen && other != a || a != window && a != window.period() {
 				h.t.Fatalf("the chunk %x has a row of window %d, which belongs elsewhere", key, window)
 			}
@@ -502,7 +503,7 @@ func (h *history) checkChunks() {
 
 func eachSeriesEntry(tb testing.TB, e *Engine, f func(key, value []byte)) {
 	it := must(e.db.NewIter(nil))
-	lower, upper := tableSpan(seriesTable)
+	lower, upper := keys.TableSpan(seriesTable)
 	it.SetBounds(lower, upper)
 	for ok := it.First(); ok; ok = it.Next() {
 		f(it.Key(), it.Value())

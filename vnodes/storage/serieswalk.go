@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // seriesWalk reads a series table as it was at one moment: it lists series in order, and gives each one's header and rows.
@@ -262,7 +263,7 @@ func (w *seriesWalk) header() []byte {
 	if !w.t.headers.Load() || w.lacks(areaHeaders) {
 		return nil
 	}
-	w.seek = append(w.prefixIn(w.seek[:0], areaHeaders), markerHeader)
+	w.seek = append(w.prefixIn(w.seek[:0], areaHeaders), keys.MarkerHeader)
 	if !w.valid(w.others, w.others.SeekPrefixGE(w.seek)) || !bytes.Equal(w.others.Key(), w.seek) {
 		return nil
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -136,7 +137,7 @@ func (s *suspects) isolate(damage []Damage) (stop func()) {
 	for _, d := range damage {
 		if d.table != nil {
 			last := d.table.Largest.UserKey
-			bounds = append(bounds, d.table.Smallest.UserKey, immediateSuccessor(nil, last[:splitKey(last)]))
+			bounds = append(bounds, d.table.Smallest.UserKey, keys.ImmediateSuccessor(nil, last[:keys.Split(last)]))
 		}
 	}
 	slices.SortFunc(bounds, bytes.Compare)
@@ -173,7 +174,7 @@ func (e *engineCore) asDamage(err error) error {
 // systemError is readError for the system entries at a key. Damage to Paxos state only fails the read, because the
 // other replicas can form a majority. The node can't run without its other entries, so their damage stops the engine.
 func (e *engineCore) systemError(op string, key []byte, err error) error {
-	isPaxos := bytes.HasPrefix(key, appendSystemKey(nil, spaceSystem, storeapi.TableEntries))
+	isPaxos := bytes.HasPrefix(key, keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntries))
 	if damage := e.asDamage(err); damage != nil && !isPaxos {
 		e.fail(fmt.Errorf("%w: %s: %s", storeapi.ErrCorrupt, op, damage.Error()))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -240,14 +241,14 @@ func (s *sweep) look(ctx context.Context, upper []byte) (read int, err error) {
 }
 
 func (s *sweep) meet(key, value []byte) error {
-	n := splitKey(key)
+	n := keys.Split(key)
 	if n == len(key) {
 		return unknownMarker(key)
 	}
 	if !bytes.HasPrefix(s.headerKey, key[:n]) {
 		s.leavePartition()
 	}
-	if key[n] == markerHeader {
+	if key[n] == keys.MarkerHeader {
 		h, err := row.DecodeHeader(bytes.Clone(value))
 		s.headerKey, s.header = bytes.Clone(key), &h
 		return err
@@ -353,7 +354,7 @@ func (s *sweep) keptHeader(h *row.Header) row.Header {
 // kept gives what stays of a doomed key's value, and counts the rest as freed.
 func (s *sweep) kept(d *doomedKey, value []byte) (kept []byte, err error) {
 	s.useHorizonOf(d.key)
-	if d.key[splitKey(d.key)] == markerRow {
+	if d.key[keys.Split(d.key)] == keys.MarkerRow {
 		kept = s.keptRow(value, d.covered)
 	} else {
 		h, err := row.DecodeHeader(value)

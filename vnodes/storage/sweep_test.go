@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -138,7 +139,7 @@ func TestSweepBesideTheCollapseOfALargeRow(t *testing.T) {
 		must(e.Sweep(t.Context(), testTable, row.Purge{Horizon: 2}, 2, row.Never, unpaced))
 		return nil
 	}))()
-	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(appendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k")), markerRow, '0')}))
+	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(keys.AppendPrefix(nil, testTable, tokenOf([]byte("k")), []byte("k")), keys.MarkerRow, '0')}))
 	if n := stored(t, e, testTable); n > 0 {
 		t.Errorf("%d keys are back", n)
 	}
@@ -160,7 +161,7 @@ func TestADropFreesTheDiskAtOnce(t *testing.T) {
 		check(t, e.db.Flush())
 		check(t, e.SetTables(nil, testTable))
 		synctest.Wait()
-		if size := must(e.db.EstimateDiskUsage(tableSpan(testTable))); size > 10_000 {
+		if size := must(e.db.EstimateDiskUsage(keys.TableSpan(testTable))); size > 10_000 {
 			t.Errorf("%d bytes are left", size)
 		}
 	})
@@ -173,13 +174,13 @@ func TestADropFreesFilesThatOtherTablesShare(t *testing.T) {
 		defer func() { check(t, e.Close()) }()
 		check(t, e.SetTables(map[row.StorageID]TableKind{1: OnDisk, 2: OnDisk, 3: OnDisk}, 10))
 		writeProse(t, e, 1, 2, 3)
-		lower, _ := tableSpan(1)
-		_, upper := tableSpan(3)
+		lower, _ := keys.TableSpan(1)
+		_, upper := keys.TableSpan(3)
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
-		before := must(e.db.EstimateDiskUsage(tableSpan(2)))
+		before := must(e.db.EstimateDiskUsage(keys.TableSpan(2)))
 		check(t, e.SetTables(map[row.StorageID]TableKind{1: OnDisk, 3: OnDisk}, 10))
 		<-time.After(time.Second)
-		if size := must(e.db.EstimateDiskUsage(tableSpan(2))); size > before/10 || stored(t, e, 1)+stored(t, e, 3) != 10_000 {
+		if size := must(e.db.EstimateDiskUsage(keys.TableSpan(2))); size > before/10 || stored(t, e, 1)+stored(t, e, 3) != 10_000 {
 			t.Errorf("%d of %d bytes are left", size, before)
 		}
 	})

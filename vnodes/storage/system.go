@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -35,12 +36,12 @@ func (e *Engine) GetSystem(key string) ([]byte, error) {
 }
 
 func (e *engineCore) getSystem(key string) ([]byte, error) {
-	value, closer, err := lendingValue(e.db.Get(appendSystemKey(nil, spaceSystem, key)))
+	value, closer, err := lendingValue(e.db.Get(keys.AppendSystem(nil, keys.SpaceSystem, key)))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, e.systemError("read the system entry "+key, appendSystemKey(nil, spaceSystem, key), err)
+		return nil, e.systemError("read the system entry "+key, keys.AppendSystem(nil, keys.SpaceSystem, key), err)
 	}
 	return append([]byte{}, value...), closer.Close()
 }
@@ -91,7 +92,7 @@ func (e *engineCore) systemBatch(pairs []storeapi.Pair) (*pebble.Batch, error) {
 // addPair adds an entry to a batch that is not indexed, and therefore takes anything.
 func addPair(b *pebble.Batch, p storeapi.Pair) {
 	var room [128]byte
-	if key := appendSystemKey(room[:0], spaceSystem, p.Key); p.Value == nil {
+	if key := keys.AppendSystem(room[:0], keys.SpaceSystem, p.Key); p.Value == nil {
 		_ = b.Delete(key, nil)
 	} else {
 		_ = b.Set(key, p.Value, nil)
@@ -146,12 +147,12 @@ func (e *Engine) ScanSystem(prefix string, f func(key string, value []byte) bool
 
 // scanSpace walks over one space of the system key space, from behind a name on.
 func (e *engineCore) scanSpace(space byte, prefix, after string, f func(name string, value []byte) bool) error {
-	all := appendSystemKey(nil, space, prefix)
+	all := keys.AppendSystem(nil, space, prefix)
 	lower := all
 	if after != "" {
-		lower = append(appendSystemKey(nil, space, after), 0)
+		lower = append(keys.AppendSystem(nil, space, after), 0)
 	}
-	return e.scanBetween(all, lower, appendSystemKey(nil, space+1, ""), f)
+	return e.scanBetween(all, lower, keys.AppendSystem(nil, space+1, ""), f)
 }
 
 // ScanSystemRange is ScanSystem for the keys from start up to, but not including, end. Unlike a prefix, that keeps it
@@ -161,7 +162,7 @@ func (e *Engine) ScanSystemRange(start, end string, f func(key string, value []b
 		return err
 	}
 	defer e.leave()
-	return e.scanBetween(nil, appendSystemKey(nil, spaceSystem, start), appendSystemKey(nil, spaceSystem, end), f)
+	return e.scanBetween(nil, keys.AppendSystem(nil, keys.SpaceSystem, start), keys.AppendSystem(nil, keys.SpaceSystem, end), f)
 }
 
 func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, value []byte) bool) error {
@@ -174,7 +175,7 @@ func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, v
 		if err != nil {
 			break // it.Error has it too
 		}
-		if !f(string(it.Key()[storageBytes+1:]), value) {
+		if !f(string(it.Key()[keys.StorageBytes+1:]), value) {
 			break
 		}
 	}
@@ -204,7 +205,7 @@ func (e *Engine) ScanSystemFrom(prefix, after string, f func(key string, value [
 		return err
 	}
 	defer e.leave()
-	return e.scanSpace(spaceSystem, prefix, after, f)
+	return e.scanSpace(keys.SpaceSystem, prefix, after, f)
 }
 
 // Sync returns once all that was written before the call is on disk, whatever the mode.

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // measuredBytes is the estimate up to which TableBytes reads a table's keys.
@@ -25,7 +26,7 @@ func (e *Engine) TableBytes(id row.StorageID) (uint64, error) {
 	if t, err := e.tables.Load().find(id); err != nil || t.memory != nil {
 		return estimate, err
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 	if err != nil {
 		return 0, err

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -148,7 +149,7 @@ func (e *Engine) ChangeTables(change TableChange) error {
 		changed[id] = nil
 	}
 	for id, kind := range change.Tables {
-		if highest := min(change.Highest, maxStorageID); id == 0 || id > highest {
+		if highest := min(change.Highest, keys.MaxStorageID); id == 0 || id > highest {
 			return fmt.Errorf("storage: SetTables: storage id %d, expected 1 to the highest, %d", id, highest)
 		}
 		t := old.kinds.get(id)
@@ -236,8 +237,8 @@ const headersPrefix = "headers/"
 // loadHeaderFlags reads which tables have headers.
 func (e *Engine) loadHeaderFlags() error {
 	e.mu.headers = make(map[row.StorageID]bool)
-	return e.scanSpace(spaceEngine, headersPrefix, "", func(name string, _ []byte) bool {
-		if id := name[len(headersPrefix):]; len(id) == storageBytes {
+	return e.scanSpace(keys.SpaceEngine, headersPrefix, "", func(name string, _ []byte) bool {
+		if id := name[len(headersPrefix):]; len(id) == keys.StorageBytes {
 			e.mu.headers[row.StorageID(binary.BigEndian.Uint32([]byte(id)))] = true
 		}
 		return true
@@ -278,7 +279,7 @@ func (d *dropper) dropAbsent() error {
 	}
 	ctx := d.jobs.Context()
 	for _, id := range dropped {
-		lower, upper := tableSpan(id)
+		lower, upper := keys.TableSpan(id)
 		if err := d.freeSpan(ctx, lower, upper); err != nil {
 			return err
 		}
@@ -314,17 +315,17 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 // without a row: Paxos state, and what remains after its last row was purged or has moved away.
 var tableKeyPrefixes = [][]byte{
 	nil,
-	appendSystemKey(nil, spaceSystem, storeapi.TableEntries),
-	appendSystemKey(nil, spaceEngine, headersPrefix),
-	appendSystemKey(nil, spaceEngine, rowSizePrefix),
-	appendSystemKey(nil, spaceEngine, zonesPrefix),
+	keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntries),
+	keys.AppendSystem(nil, keys.SpaceEngine, headersPrefix),
+	keys.AppendSystem(nil, keys.SpaceEngine, rowSizePrefix),
+	keys.AppendSystem(nil, keys.SpaceEngine, zonesPrefix),
 }
 
 // deleteAbsentUnder walks over the storage ids that are not in use: one seek for each run of them, and for each that has
 // a key under the prefix.
 func (d *dropper) deleteAbsentUnder(prefix []byte) (dropped []row.StorageID, _ error) {
 	for id := row.StorageID(1); ; id++ {
-		for now := d.tables.Load(); id < maxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
+		for now := d.tables.Load(); id < keys.MaxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
 			id++
 		}
 		next, found, err := d.nextStored(prefix, id)
@@ -341,7 +342,7 @@ func (d *dropper) deleteAbsentUnder(prefix []byte) (dropped []row.StorageID, _ e
 			}
 			dropped = append(dropped, next)
 		}
-		if id = next; id >= maxStorageID {
+		if id = next; id >= keys.MaxStorageID {
 			return dropped, nil
 		}
 	}
@@ -366,27 +367,27 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 // nextStored gives the first storage id at or above id that follows the prefix in any key.
 func (d *dropper) nextStored(prefix []byte, id row.StorageID) (next row.StorageID, found bool, err error) {
 	withID := func(id row.StorageID) []byte { return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(id)) }
-	it, err := lending(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(maxStorageID + 1)}))
+	it, err := lending(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(keys.MaxStorageID + 1)}))
 	if err != nil {
 		return 0, false, err
 	}
-	if it.First() && len(it.Key()) >= len(prefix)+storageBytes {
+	if it.First() && len(it.Key()) >= len(prefix)+keys.StorageBytes {
 		next, found = row.StorageID(binary.BigEndian.Uint32(it.Key()[len(prefix):])), true
 	}
 	return next, found, errors.Join(it.Error(), it.Close())
 }
 
 func (d *dropper) dropStored(id row.StorageID) error {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	b := d.db.NewBatch()
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
-	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
-	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, headersName(id)), nil)
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(id)), nil)
 	_ = b.Delete(seriesKey(id), nil)
 	_ = b.Delete(zonesKey(id), nil)
 	_ = b.Delete(walkKey(id), nil)
-	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
-	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id, "")), appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id+1, "")), nil)
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)), keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id+1)), nil)
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id, "")), keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id+1, "")), nil)
 	if err := d.rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)
 	}
@@ -442,15 +443,15 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 		return e.series.deleteRange(t.series, r)
 	}
 	if t.memory != nil {
-		for _, part := range unwrap(r) {
-			lower, upper := appendRangeBounds(nil, nil, id, part)
+		for _, part := range keys.Unwrap(r) {
+			lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 			t.memory.deleteRange(lower, upper)
 		}
 		return nil
 	}
 	b := e.db.NewBatch()
-	for _, part := range unwrap(r) {
-		lower, upper := appendRangeBounds(nil, nil, id, part)
+	for _, part := range keys.Unwrap(r) {
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 		_ = b.DeleteRange(lower, upper, nil)
 	}
 	if err := e.rewrite(b); err != nil {
@@ -473,8 +474,8 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 		return 0, fmt.Errorf("storage: size: %w", err)
 	}
 	total := uint64(0)
-	for _, part := range unwrap(r) {
-		lower, upper := appendRangeBounds(nil, nil, id, part)
+	for _, part := range keys.Unwrap(r) {
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 		if t.memory != nil {
 			total += t.memory.size(lower, upper)
 			continue
@@ -493,5 +494,5 @@ func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
 	if t.series != nil {
 		return e.series.size(t.id, r)
 	}
-	return e.db.EstimateDiskUsage(appendRangeBounds(nil, nil, t.id, r))
+	return e.db.EstimateDiskUsage(keys.AppendRangeBounds(nil, nil, t.id, r))
 }

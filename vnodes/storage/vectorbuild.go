@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -267,7 +268,7 @@ func (b *vectorBuild) walk() error {
 	for s := *b.x.vectors.state.Load(); !s.walked; {
 		batch := b.owner.db.NewBatch()
 		after, err := b.readPage(s.after, func(r *row.PageReader, cell *row.Cell) error {
-			prefix = appendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
+			prefix = keys.AppendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
 			s.next.addEntry(batch, prefix, r.Clustering, cell)
 			return nil
 		})
@@ -338,7 +339,7 @@ func (b *vectorBuild) save(batch *pebble.Batch, s vectorState) (err error) {
 		return err
 	}
 	changes := v.changes.Load()
-	_ = batch.Set(appendSystemKey(nil, spaceEngine, indexName(b.x.ID)), s.encode(changes), nil) // as above
+	_ = batch.Set(keys.AppendSystem(nil, keys.SpaceEngine, indexName(b.x.ID)), s.encode(changes), nil) // as above
 	vi.space.wrote(batch.Len())
 	b.task.Wait(func() { vi.pace.await(batch.Len()) })
 	if err := vi.applyBuilt(b.x, batch); err != nil {
@@ -372,7 +373,7 @@ func (b *vectorBuild) deleteOld() error {
 		return err
 	}
 	defer vi.leave()
-	lower, upper := tableSpan(b.x.ID)
+	lower, upper := keys.TableSpan(b.x.ID)
 	for _, g := range b.x.vectors.state.Load().generations() {
 		if g != nil {
 			upper = generationPrefix(b.x.ID, g.number)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -68,21 +69,21 @@ const (
 )
 
 func generationPrefix(index row.StorageID, number uint32) []byte {
-	return appendPrefix(nil, index, vnodes.MinToken, binary.BigEndian.AppendUint32(nil, number))
+	return keys.AppendPrefix(nil, index, vnodes.MinToken, binary.BigEndian.AppendUint32(nil, number))
 }
 
 func modelKey(index row.StorageID, number uint32) []byte {
-	return append(generationPrefix(index, number), markerHeader)
+	return append(generationPrefix(index, number), keys.MarkerHeader)
 }
 
-func isModelKey(key []byte) bool { return key[splitKey(key)] == markerHeader }
+func isModelKey(key []byte) bool { return key[keys.Split(key)] == keys.MarkerHeader }
 
 // appendList appends what all keys of a list begin with.
 func (g *generation) appendList(dst []byte, list int) []byte {
 	var term [8]byte
 	binary.BigEndian.PutUint32(term[:], g.number)
 	binary.BigEndian.PutUint32(term[4:], uint32(list))
-	return append(appendPrefix(dst, g.index, vnodes.MinToken, term[:]), markerRow)
+	return append(keys.AppendPrefix(dst, g.index, vnodes.MinToken, term[:]), keys.MarkerRow)
 }
 
 func hashOfVector(cell *row.Cell) uint64 {
@@ -120,7 +121,7 @@ func (g *generation) addEntry(b *pebble.Batch, prefix, clustering []byte, cell *
 	}
 	key := g.appendList(make([]byte, 0, 40+len(prefix)+len(clustering)), list)
 	head := len(key)
-	key = append(append(key, prefix[storageBytes:]...), clustering...)
+	key = append(append(key, prefix[keys.StorageBytes:]...), clustering...)
 	key = binary.BigEndian.AppendUint64(key, hashOfVector(cell))
 	_ = b.Set(key, value, nil) // fails only for indexed batches
 	return vectorEntry{g, list, key[head:], value}, true
@@ -206,7 +207,7 @@ func (s *vectorState) encode(changes int64) []byte {
 func (vi *vectorIndexes) open(x *index) error {
 	x.vectors = new(vectorIndex)
 	x.vectors.state.Store(&vectorState{vectors: -1})
-	key := appendSystemKey(nil, spaceEngine, indexName(x.ID))
+	key := keys.AppendSystem(nil, keys.SpaceEngine, indexName(x.ID))
 	err := vi.decodeValue(key, func(value []byte) error { return vi.decodeState(x, value) })
 	if errors.Is(err, ivf.ErrFormat) {
 		vi.logger.Warn("storage: a vector index cannot be read and will be built again", "index", x.ID, "err", err)

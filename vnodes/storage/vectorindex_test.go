@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
@@ -172,14 +173,14 @@ func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
 }
 
 // wantEntries checks that each vector has its entry, and returns the number of the index's keys.
-func (v *vectorTable) wantEntries(why string) (keys int) {
+func (v *vectorTable) wantEntries(why string) (count int) {
 	v.t.Helper()
-	lower, upper := tableSpan(vectorIndexID)
+	lower, upper := keys.TableSpan(vectorIndexID)
 	it, err := v.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	check(v.t, err)
 	hashes := map[uint64]bool{}
 	for ok := it.First(); ok; ok = it.Next() {
-		keys++
+		count++
 		hashes[binary.BigEndian.Uint64(it.Key()[len(it.Key())-hashBytes:])] = true
 	}
 	check(v.t, it.Close())
@@ -188,7 +189,7 @@ func (v *vectorTable) wantEntries(why string) (keys int) {
 			v.t.Fatalf("%s: row %d has no entry", why, n)
 		}
 	}
-	return keys
+	return count
 }
 
 func TestVectorIndexFollowsChanges(t *testing.T) {
@@ -317,7 +318,7 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 			v.t.Error("the index was built again")
 		}
 
-		check(v.t, v.e.db.Set(appendSystemKey(nil, spaceEngine, indexName(vectorIndexID)), []byte{99}, pebble.Sync))
+		check(v.t, v.e.db.Set(keys.AppendSystem(nil, keys.SpaceEngine, indexName(vectorIndexID)), []byte{99}, pebble.Sync))
 		crash()
 		v.settle()
 		if keys := v.wantEntries("an unknown format"); keys != rows+1 {

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -39,10 +40,10 @@ func (p *postings) bytes() int64 {
 }
 
 func (p *postings) add(suffix, value []byte) error {
-	if len(suffix) < tokenBytes+hashBytes || len(value) < expiryBytes || p.vectors.Add(value[expiryBytes:]) != nil {
+	if len(suffix) < keys.TokenBytes+hashBytes || len(value) < expiryBytes || p.vectors.Add(value[expiryBytes:]) != nil {
 		return fmt.Errorf("%w: %x is not a valid entry of a vector index", row.ErrCorrupt, suffix)
 	}
-	p.tokens = append(p.tokens, vnodes.Token(binary.BigEndian.Uint64(suffix)^signBit))
+	p.tokens = append(p.tokens, vnodes.Token(binary.BigEndian.Uint64(suffix)^keys.SignBit))
 	p.expiries = append(p.expiries, int64(binary.BigEndian.Uint64(value)))
 	p.suffixes = append(p.suffixes, suffix...)
 	p.ends = append(p.ends, uint32(len(p.suffixes)))
@@ -264,7 +265,7 @@ func (r *listReader) load(number int, visit func(*postings, listPart)) (whole bo
 	}
 	p.reset()
 	lower := r.g.appendList(nil, number)
-	it, err := lending(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: appendPrefixEnd(nil, lower)}))
+	it, err := lending(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.AppendPrefixEnd(nil, lower)}))
 	if err != nil {
 		return false, err
 	}

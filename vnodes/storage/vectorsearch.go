@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -268,7 +269,7 @@ func (f *indexSearch) scan(p *postings, part listPart) {
 
 // partitionIn returns the partition key in the suffix of an entry.
 func partitionIn(suffix []byte) []byte {
-	_, key, _ := parseKey(nil, append(make([]byte, storageBytes), suffix...))
+	_, key, _ := keys.Parse(nil, append(make([]byte, keys.StorageBytes), suffix...))
 	return key
 }
 
@@ -300,7 +301,7 @@ func (f *indexSearch) wants(p *postings, i int) bool {
 		return true
 	}
 	suffix := p.suffix(i)
-	_, clustering, _ := bytes.Cut(suffix[tokenBytes:len(suffix)-hashBytes], terminator)
+	_, clustering, _ := bytes.Cut(suffix[keys.TokenBytes:len(suffix)-hashBytes], keys.Terminator)
 	return slices.ContainsFunc(f.spec.Slices, func(s storeapi.Slice) bool {
 		return bytes.Compare(clustering, s.Start) >= 0 && (s.End == nil || bytes.Compare(clustering, s.End) < 0)
 	})
@@ -336,8 +337,8 @@ func (f *indexSearch) verify(ctx context.Context) error {
 // check reads a candidate's row, and keeps the row if it still has the candidate's vector.
 func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	origin := c.suffix[:len(c.suffix)-hashBytes]
-	key := slices.Concat(make([]byte, storageBytes), origin, []byte{0})
-	token, partition, n := parseKey(nil, key)
+	key := slices.Concat(make([]byte, keys.StorageBytes), origin, []byte{0})
+	token, partition, n := keys.Parse(nil, key)
 	if n == 0 {
 		return f.owner.readError("read a vector index", unknownMarker(key))
 	}

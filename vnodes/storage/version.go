@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // versionBits of a token say with which others it shares a counter: 1,024 counters, 8 KiB a table.
@@ -16,7 +17,7 @@ type version struct {
 	parts [1 << versionBits]atomic.Uint64
 }
 
-func partOf(token vnodes.Token) uint64 { return (uint64(token) ^ signBit) >> (64 - versionBits) }
+func partOf(token vnodes.Token) uint64 { return (uint64(token) ^ keys.SignBit) >> (64 - versionBits) }
 
 func (v *version) raise(token vnodes.Token) { v.parts[partOf(token)].Add(1) }
 
@@ -43,7 +44,7 @@ func (e *Engine) Version(id row.StorageID, r vnodes.Range) (uint64, error) {
 		return 0, err
 	}
 	sum := t.version.all.Load()
-	for _, span := range unwrap(r) {
+	for _, span := range keys.Unwrap(r) {
 		last := partOf(span.End)
 		for i := partOf(span.Start + 1); i <= last; i++ {
 			sum += t.version.parts[i].Load()

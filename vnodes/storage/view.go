@@ -15,10 +15,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// A view is an index whose entries have the keys that its rows would have as a table's (key.go). The value of an entry is where the row lies:
+// A view is an index whose entries have the keys that its rows would have as a table's (keys/keys.go). The value of an entry is where the row lies:
 //
 //	| token u64 BE, sign bit flipped | partition key, escaped, 0x00 0x01 | clustering |
 //
@@ -31,7 +32,7 @@ const (
 )
 
 func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
-	return append(append(appendPrefix(dst, x.ID, at.Token, at.Key), markerRow), at.Clustering...)
+	return append(append(keys.AppendPrefix(dst, x.ID, at.Token, at.Key), keys.MarkerRow), at.Clustering...)
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and those of an allowance; Reverse is for one partition.
@@ -120,17 +121,17 @@ func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 func (v *viewReader) spans() (list []storeapi.Slice) {
 	s := v.spec
 	if s.Key == nil {
-		lower, upper := appendRangeBounds(nil, nil, s.Storage, s.Range)
+		lower, upper := keys.AppendRangeBounds(nil, nil, s.Storage, s.Range)
 		return []storeapi.Slice{v.rest(storeapi.Slice{Start: lower, End: upper})}
 	}
-	prefix, wanted := appendPrefix(nil, s.Storage, s.Token, s.Key), s.Slices
+	prefix, wanted := keys.AppendPrefix(nil, s.Storage, s.Token, s.Key), s.Slices
 	if len(wanted) == 0 {
 		wanted = []storeapi.Slice{{}}
 	}
 	for _, one := range wanted {
-		span := storeapi.Slice{Start: slices.Concat(prefix, []byte{markerRow}, one.Start), End: appendPrefixEnd(nil, prefix)}
+		span := storeapi.Slice{Start: slices.Concat(prefix, []byte{keys.MarkerRow}, one.Start), End: keys.AppendPrefixEnd(nil, prefix)}
 		if one.End != nil {
-			span.End = slices.Concat(prefix, []byte{markerRow}, one.End)
+			span.End = slices.Concat(prefix, []byte{keys.MarkerRow}, one.End)
 		}
 		list = append(list, v.rest(span))
 	}
@@ -146,13 +147,13 @@ func (v *viewReader) rest(span storeapi.Slice) storeapi.Slice {
 	if after == nil {
 		return span
 	}
-	edge := appendPrefix(nil, v.spec.Storage, after.Token, after.Key)
+	edge := keys.AppendPrefix(nil, v.spec.Storage, after.Token, after.Key)
 	if !after.Done && after.Clustering != nil {
-		if edge = append(append(edge, markerRow), after.Clustering...); after.Inclusive == reverse {
+		if edge = append(append(edge, keys.MarkerRow), after.Clustering...); after.Inclusive == reverse {
 			edge = append(edge, 0)
 		}
 	} else if after.Done != reverse {
-		edge = appendPrefixEnd(nil, edge)
+		edge = keys.AppendPrefixEnd(nil, edge)
 	}
 	if reverse && bytes.Compare(edge, span.End) < 0 {
 		span.End = edge
@@ -176,7 +177,7 @@ func (v *viewReader) walk(span storeapi.Slice) (stop *row.Position, err error) {
 		}
 		full := s.RowLimit > 0 && v.found.found >= s.RowLimit || v.page.Len() >= cmp.Or(s.ByteLimit, storeapi.DefaultByteLimit)
 		if full || v.allowance.spent(s, v.work) {
-			token, key, n := parseKey(nil, one.key)
+			token, key, n := keys.Parse(nil, one.key)
 			stop = &row.Position{Token: token, Key: key, Clustering: bytes.Clone(one.key[n+1:])}
 		}
 		return v.allowance.bytes - bytesBefore, stop != nil, err
@@ -197,7 +198,7 @@ func (v *viewReader) walk(span storeapi.Slice) (stop *row.Position, err error) {
 
 // skips reports whether an entry needs no place in a wave: its row is not asked for, and the page doesn't end with it.
 func (v *viewReader) skips(one entry) bool {
-	return v.rows.locate(one.value) == nil && !v.wanted(one.key[splitKey(one.key)+1:], v.rows.at.Token) &&
+	return v.rows.locate(one.value) == nil && !v.wanted(one.key[keys.Split(one.key)+1:], v.rows.at.Token) &&
 		!v.allowance.spent(v.spec, v.work)
 }
 
@@ -212,7 +213,7 @@ func (v *viewReader) wanted(clustering []byte, token vnodes.Token) bool {
 // take puts the row of an entry into the page, if that is its place.
 func (v *viewReader) take(key, origin []byte) error {
 	v.work++
-	x, r, n := v.found.index, &v.rows, splitKey(key)
+	x, r, n := v.found.index, &v.rows, keys.Split(key)
 	if err := r.locate(origin); err != nil || !v.wanted(key[n+1:], r.at.Token) {
 		return err
 	}
@@ -263,7 +264,7 @@ type rowReader struct {
 // locate takes where the next row lies: its key without table and marker.
 func (r *rowReader) locate(origin []byte) error {
 	key, n := append(binary.BigEndian.AppendUint32(r.prefix[:0], uint32(r.t.id)), origin...), 0
-	if r.at.Token, r.at.Key, n = parseKey(r.at.Key[:0], key); n == 0 {
+	if r.at.Token, r.at.Key, n = keys.Parse(r.at.Key[:0], key); n == 0 {
 		return unknownMarker(key)
 	}
 	r.prefix, r.at.Clustering = key[:n], key[n:]
@@ -287,7 +288,7 @@ func (r *rowReader) read(statics bool) (v row.View, err error) {
 		return nil, err
 	}
 	if r.frozen && one.cached == nil && len(one.header.Ranges) >= minCachedRanges && one.mayUseHeaderCache() {
-		r.headerKey, r.header = append(append(r.headerKey[:0], r.prefix...), markerHeader), nil
+		r.headerKey, r.header = append(append(r.headerKey[:0], r.prefix...), keys.MarkerHeader), nil
 	}
 	if statics {
 		return firstStatics(r.page)

@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Each partition has many range tombstones, over other rows than the next partition's.
 func TestAReaderOfAPastStateKeepsTheRightHeader(t *testing.T) {
 	withIndexedStore(t, []storeapi.Index{plainView}, func(t *testing.T, s *indexedStore) {
-		rows, keys := 4*minCachedRanges, []string{"even", "odd"}
+		rows, partitions := 4*minCachedRanges, []string{"even", "odd"}
 		clustering := func(i int) string { return fmt.Sprintf("%05d", i) }
-		for parity, key := range keys {
+		for parity, key := range partitions {
 			header := row.EmptyHeader
 			for i := range rows {
 				apply(t, s.Engine, insert(testTable, key, clustering(i), 1, "a"))
@@ -31,11 +32,11 @@ func TestAReaderOfAPastStateKeepsTheRightHeader(t *testing.T) {
 		defer func() { check(t, snapshot.Close()) }()
 		r := rowReader{ctx: t.Context(), from: snapshot, frozen: true, core: &s.engineCore}
 		r.t = s.tables.Load().kinds.get(testTable)
-		for parity, key := range keys {
+		for parity, key := range partitions {
 			m := headerMutation(testTable, key, row.Header{Deletion: 3})
 			apply(t, s.Engine, m)
 			for i := range rows {
-				check(t, r.locate(append(appendPrefix(nil, testTable, m.Token, m.Key)[storageBytes:], clustering(i)...)))
+				check(t, r.locate(append(keys.AppendPrefix(nil, testTable, m.Token, m.Key)[keys.StorageBytes:], clustering(i)...)))
 				if live := len(must(r.read(false))) > 0; live != (i%2 == parity) {
 					t.Errorf("row %d of %s: live is %t", i, key, live)
 				}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
+
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // keyWatch lets its owner read a key without a lock, and then rewrite it:
@@ -79,7 +81,7 @@ func (w *keyWatch) merge(values [][]byte) ([]byte, error) {
 	if len(values) == 1 {
 		return values[0], nil
 	}
-	return mergeFragments(nil, w.key[splitKey(w.key)] == markerHeader, values)
+	return keys.MergeFragments(nil, w.key[keys.Split(w.key)] == keys.MarkerHeader, values)
 }
 
 func (l *watchList) each(do func(*keyWatch)) {

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -129,7 +130,7 @@ func TestCollapseKeepsABatchOfOverHalfAMemTable(t *testing.T) {
 	ms := []row.Mutation{largeCell("k", 1, 1), largeCell("k", 2, 1), insert(testTable, "other", "", 1, strings.Repeat("v", int(e.memTable)))}
 	apply(t, e, ms[0])
 	onFirstHit(t, collapseRead.Name(), func() error { return applyErr(e, ms[1:]...) })
-	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(appendPrefix(nil, testTable, ms[0].Token, ms[0].Key), markerRow)}))
+	check(t, e.lookAtKey(&hotKey{step: collapseLarge, key: append(keys.AppendPrefix(nil, testTable, ms[0].Token, ms[0].Key), keys.MarkerRow)}))
 	if n := row.View(readAll(t, e, partition(testTable, "k"))[1].row).Len(); n != 2 {
 		t.Errorf("the row has %d cells, want 2", n)
 	}

@@ -8,16 +8,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // narrow applies Within to the reader's bounds.
 func (r *reader) narrow(w *storeapi.Within) {
 	if w.Low != nil {
-		r.raiseLower(appendPrefix(r.seek[:0], r.spec.Storage, w.Low.Token, w.Low.Key))
+		r.raiseLower(keys.AppendPrefix(r.seek[:0], r.spec.Storage, w.Low.Token, w.Low.Key))
 	}
 	if w.High != nil {
-		r.lowerUpper(appendPrefix(r.seek[:0], r.spec.Storage, w.High.Token, w.High.Key))
+		r.lowerUpper(keys.AppendPrefix(r.seek[:0], r.spec.Storage, w.High.Token, w.High.Key))
 	}
 }
 
@@ -35,13 +36,13 @@ func (r *reader) lowerUpper(key []byte) {
 
 // resumeDescending leaves out what a descending read has passed.
 func (r *reader) resumeDescending(after *row.Position) {
-	r.resumePrefix = appendPrefix(r.resumePrefix, r.spec.Storage, after.Token, after.Key)
+	r.resumePrefix = keys.AppendPrefix(r.resumePrefix, r.spec.Storage, after.Token, after.Key)
 	if after.Done {
 		r.lowerUpper(append(r.seek[:0], r.resumePrefix...))
 		r.resumePrefix = r.resumePrefix[:0]
 		return
 	}
-	r.lowerUpper(appendPrefixEnd(r.seek[:0], r.resumePrefix))
+	r.lowerUpper(keys.AppendPrefixEnd(r.seek[:0], r.resumePrefix))
 	r.resumeInside(after)
 }
 
@@ -51,7 +52,7 @@ func (r *reader) readDescending(t *table) error {
 	plain := !t.headers.Load() && len(r.spec.Slices) == 0 // the cursor was made before, so it has no header either
 	for r.ok = r.firstPartition(func() bool { return r.cur.seekLT(r.upper) }); r.ok && !r.stopped; {
 		key, n := r.cur.key(), 0
-		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
+		if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], key); n == 0 || n == len(key) {
 			return unknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
@@ -60,7 +61,7 @@ func (r *reader) readDescending(t *table) error {
 			r.from, r.to, r.resumed = from, to, true
 		}
 		before, read, step := r.mark(), r.readWholeBehind, func() bool { return r.cur.seekLT(r.prefix) }
-		if plain && !r.resumed && len(key) == n+1 && key[n] == markerRow && fault.OnlyRows.Take() {
+		if plain && !r.resumed && len(key) == n+1 && key[n] == keys.MarkerRow && fault.OnlyRows.Take() {
 			read, step = r.readOnlyRow, r.cur.prev
 		}
 		if err := read(); err != nil {
@@ -104,13 +105,13 @@ func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boun
 		return first, last, err
 	}
 	defer e.leave()
-	lower, upper := appendRangeBounds(nil, nil, id, r)
+	lower, upper := keys.AppendRangeBounds(nil, nil, id, r)
 	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return first, last, err
 	}
 	here := func() vnodes.Boundary {
-		token, key, _ := parseKey(nil, it.Key())
+		token, key, _ := keys.Parse(nil, it.Key())
 		return vnodes.Boundary{Token: token, Key: string(key)}
 	}
 	if it.First() {

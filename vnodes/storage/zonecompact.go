@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -47,7 +48,7 @@ func (c *compactor) afterSweep(ctx context.Context, t *table) error {
 func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	zm := &t.zones
 	if zm.unsure {
-		size, err := c.db.EstimateDiskUsage(tableSpan(t.id))
+		size, err := c.db.EstimateDiskUsage(keys.TableSpan(t.id))
 		if err != nil {
 			return err
 		}
@@ -56,7 +57,7 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	if !zm.unsure && zm.groups(nil)[0].garbage < worthCompacting {
 		return nil
 	}
-	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(tableSpan(t.id)))
+	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(t.id)))
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -54,7 +55,7 @@ type zone struct {
 }
 
 func (zm *zoneMap) init(id row.StorageID) {
-	lower, _ := tableSpan(id)
+	lower, _ := keys.TableSpan(id)
 	zm.turn = make(chan struct{}, 1)
 	zm.setColumns(nil, nil)
 	zm.mu.zones = []*zone{{From: lower, Count: emptyZoneCount, Since: noZoneChanges}}
@@ -76,14 +77,14 @@ func (zm *zoneMap) end(i int) []byte {
 	if i+1 < len(zm.mu.zones) {
 		return zm.mu.zones[i+1].From
 	}
-	_, upper := tableSpan(tableOf(zm.mu.zones[0].From))
+	_, upper := keys.TableSpan(keys.TableOf(zm.mu.zones[0].From))
 	return upper
 }
 
 // note adds a visible write to the statistics of its zone.
 func (zm *zoneMap) note(m *row.Mutation) {
 	var scratch [64]byte
-	prefix := appendPrefix(scratch[:0], m.Storage, m.Token, m.Key)
+	prefix := keys.AppendPrefix(scratch[:0], m.Storage, m.Token, m.Key)
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	zm.mu.changed = true
@@ -152,8 +153,8 @@ func (zm *zoneMap) forget(id row.StorageID, r vnodes.Range) {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	zm.mu.changed = true
-	for _, part := range unwrap(r) {
-		lower, upper := appendRangeBounds(nil, nil, id, part)
+	for _, part := range keys.Unwrap(r) {
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 		for _, z := range zm.mu.zones[zm.find(lower) : zm.find(upper)+1] {
 			z.Since.Unknown = true
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // A table's zones survive a restart in an entry of the engine's own space:
@@ -49,7 +50,7 @@ type zoneEntry struct {
 }
 
 func zonesKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, zonesPrefix), uint32(id))
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, zonesPrefix), uint32(id))
 }
 
 func (s *savedZones) encode() []byte {
@@ -78,11 +79,11 @@ func (st *Statistics) load(o *Options, kept bool) error {
 		return nil
 	}
 	void := st.db.NewBatch()
-	err := st.scanSpace(spaceEngine, zonesPrefix, "", func(name string, value []byte) bool {
-		if s, id := decodeZones(value), name[len(zonesPrefix):]; kept && s != nil && len(id) == storageBytes {
-			st.loaded[tableOf([]byte(id))] = s
+	err := st.scanSpace(keys.SpaceEngine, zonesPrefix, "", func(name string, value []byte) bool {
+		if s, id := decodeZones(value), name[len(zonesPrefix):]; kept && s != nil && len(id) == keys.StorageBytes {
+			st.loaded[keys.TableOf([]byte(id))] = s
 		} else {
-			_ = void.Delete(appendSystemKey(nil, spaceEngine, name), nil) // batches that are not indexed take anything
+			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
 		}
 		return true
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -89,10 +90,10 @@ func (s *sweep) purges(i int, counted, written int64) bool {
 	if split := s.purge.Split; split != nil {
 		first, last := vnodes.MinToken, vnodes.MaxToken
 		if i > 0 {
-			first = tokenOfBound(zones[i].From)
+			first = keys.TokenOfBound(zones[i].From)
 		}
 		if i+1 < len(zones) {
-			last = tokenOfBound(zones[i+1].From)
+			last = keys.TokenOfBound(zones[i+1].From)
 		}
 		span := row.SpanAt(split, first)
 		for highest = span.Value; span.End < last; highest = max(highest, span.Value) {
@@ -257,15 +258,15 @@ func (s *sweep) enter(key []byte) bool {
 	if s.t.series != nil || len(p.prefix) > 0 && bytes.HasPrefix(key, p.prefix) {
 		return true
 	}
-	sameToken := len(p.prefix) >= fixedBytes && bytes.HasPrefix(key, p.prefix[:fixedBytes])
+	sameToken := len(p.prefix) >= keys.FixedBytes && bytes.HasPrefix(key, p.prefix[:keys.FixedBytes])
 	s.endPartition()
-	switch prefix := key[:splitKey(key)]; {
+	switch prefix := key[:keys.Split(key)]; {
 	case s.census.Bytes < s.zoneBytes || len(prefix) == len(key):
 		p.prefix, p.before = append(p.prefix, prefix...), s.census.Census
 	case sameToken:
 		s.nextZone = bytes.Clone(prefix)
 	default:
-		s.nextZone = bytes.Clone(prefix[:fixedBytes])
+		s.nextZone = bytes.Clone(prefix[:keys.FixedBytes])
 	}
 	return s.nextZone == nil
 }
@@ -274,7 +275,7 @@ func (s *sweep) enter(key []byte) bool {
 func (s *sweep) endPartition() {
 	s.leavePartition()
 	if p := &s.partition; len(p.prefix) > 0 {
-		token, key, _ := parseKey(p.key[:0], p.prefix)
+		token, key, _ := keys.Parse(p.key[:0], p.prefix)
 		s.census.endPartition(token, key, &p.before, max(0, p.ranges-1))
 		p.prefix, p.key, p.ranges = p.prefix[:0], key, 0
 	}

@@ -1,4 +1,4 @@
-package storage
+package keys
 
 import (
 	"bytes"
@@ -15,18 +15,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// mergerName is permanent: a store remembers it and refuses another.
-const mergerName = "nodedb.v1.merger"
+// MergerName is permanent: a store remembers it and refuses another.
+const MergerName = "nodedb.v1.merger"
 
-// merger merges the fragments of a key by its marker. row's merges are commutative, so the order operands come in does
+// Merger merges the fragments of a key by its marker. row's merges are commutative, so the order operands come in does
 // not matter. It is not a DeletableValueMerger on purpose: deleting from there uncovers older operands (Pebble issue
 // 6168).
-var merger = &pebble.Merger{Name: mergerName, Merge: func(key, value []byte) (pebble.ValueMerger, error) {
-	m := valueMergers.Get().(*valueMerger)
+var Merger = &pebble.Merger{Name: MergerName, Merge: func(key, value []byte) (pebble.ValueMerger, error) {
+	m := valueMergers.Get().(*ValueMerger)
 	switch m.marker(key) {
-	case markerRow:
+	case MarkerRow:
 		m.header = false
-	case markerHeader:
+	case MarkerHeader:
 		m.header = true
 	default:
 		return nil, fmt.Errorf("%w: merge operand under the key %x", row.ErrCorrupt, key)
@@ -36,9 +36,9 @@ var merger = &pebble.Merger{Name: mergerName, Merge: func(key, value []byte) (pe
 
 // marker gives the marker of a key of a table; 0: it has none. A scan merges every row it meets, and to look for the end of the partition key costs more than
 // to merge one operand: so it is remembered from row to row.
-func (m *valueMerger) marker(key []byte) byte {
+func (m *ValueMerger) marker(key []byte) byte {
 	if len(m.prefix) == 0 || !bytes.HasPrefix(key, m.prefix) {
-		m.prefix = append(m.prefix[:0], key[:splitKey(key)]...)
+		m.prefix = append(m.prefix[:0], key[:Split(key)]...)
 	}
 	if n := len(m.prefix); n < len(key) {
 		return key[n]
@@ -46,13 +46,13 @@ func (m *valueMerger) marker(key []byte) byte {
 	return 0
 }
 
-var valueMergers = sync.Pool{New: func() any { return new(valueMerger) }}
+var valueMergers = sync.Pool{New: func() any { return new(ValueMerger) }}
 
-// maxPooledMerge bounds the bytes a pooled valueMerger keeps. Each flush, compaction and read copies a row into it.
+// maxPooledMerge bounds the bytes a pooled ValueMerger keeps. Each flush, compaction and read copies a row into it.
 var maxPooledMerge = sizes.Vary("storage.maxPooledMerge", limits.LargePage, 64)
 
-// valueMerger collects copies of the operands and merges them at the end.
-type valueMerger struct {
+// ValueMerger collects copies of the operands and merges them at the end. In a test, Close spoils its result.
+type ValueMerger struct {
 	header bool
 	prefix []byte   // of the last key; no prefix is one of another
 	buf    []byte   // the operands, one behind the other
@@ -62,17 +62,17 @@ type valueMerger struct {
 }
 
 // MergeNewer implements pebble.ValueMerger.
-func (m *valueMerger) MergeNewer(value []byte) error { return m.MergeOlder(value) }
+func (m *ValueMerger) MergeNewer(value []byte) error { return m.MergeOlder(value) }
 
 // MergeOlder implements pebble.ValueMerger.
-func (m *valueMerger) MergeOlder(value []byte) error {
+func (m *ValueMerger) MergeOlder(value []byte) error {
 	m.buf = append(m.buf, value...)
 	m.ends = append(m.ends, len(m.buf))
 	return nil
 }
 
 // Finish implements pebble.ValueMerger. The result is valid until the closer, m itself, is closed.
-func (m *valueMerger) Finish(bool) ([]byte, io.Closer, error) {
+func (m *ValueMerger) Finish(bool) ([]byte, io.Closer, error) {
 	if len(m.ends) == 1 {
 		return m.buf, m, nil
 	}
@@ -83,7 +83,7 @@ func (m *valueMerger) Finish(bool) ([]byte, io.Closer, error) {
 		start = end
 	}
 	var err error
-	m.out, err = mergeFragments(m.out[:0], m.header, m.parts)
+	m.out, err = MergeFragments(m.out[:0], m.header, m.parts)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -91,7 +91,7 @@ func (m *valueMerger) Finish(bool) ([]byte, io.Closer, error) {
 }
 
 // Close gives the buffers back.
-func (m *valueMerger) Close() error {
+func (m *ValueMerger) Close() error {
 	buffers.Spoil(slices.Clip(m.buf))
 	buffers.Spoil(slices.Clip(m.out))
 	if cap(m.buf)+cap(m.out) <= maxPooledMerge {
@@ -101,8 +101,8 @@ func (m *valueMerger) Close() error {
 	return nil
 }
 
-// mergeFragments appends the merge of a row's or a header's fragments.
-func mergeFragments(dst []byte, header bool, parts [][]byte) ([]byte, error) {
+// MergeFragments appends the merge of a row's or a header's fragments.
+func MergeFragments(dst []byte, header bool, parts [][]byte) ([]byte, error) {
 	if header {
 		return row.MergeHeaders(dst, parts...)
 	}

@@ -1,13 +1,9 @@
-package storage
+package keys
 
 import (
 	"bytes"
 	"encoding/hex"
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -17,40 +13,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the goldens anew")
-
 // fullKey is the key of a row.
 func fullKey(id row.StorageID, token vnodes.Token, key, clustering []byte) []byte {
-	return append(append(appendPrefix(nil, id, token, key), markerRow), clustering...)
-}
-
-// TestKeyGoldens holds the permanent bytes.
-func TestKeyGoldens(t *testing.T) {
-	var b strings.Builder
-	for _, key := range []string{"k", "", "\x00", "a\x00b", "\x00\x01", "\x00\xff", "\xff\xff", "\x00\x00\x00\x07"} {
-		for _, token := range []vnodes.Token{vnodes.MinToken + 1, -1, 0, vnodes.MaxToken} {
-			fmt.Fprintf(&b, "row %d %d %q c1: %x\n", 0x01020304, token, key, fullKey(0x01020304, token, []byte(key), []byte("c1")))
-		}
-		fmt.Fprintf(&b, "header 1 0 %q: %x\n", key, append(appendPrefix(nil, 1, 0, []byte(key)), markerHeader))
-		fmt.Fprintf(&b, "system %q: %x\n", key, appendSystemKey(nil, spaceSystem, key))
-	}
-	fmt.Fprintf(&b, "engine headers 7: %x\n", appendSystemKey(nil, spaceEngine, headersName(7)))
-	fmt.Fprintf(&b, "names: %s %s\nformat: %d %d\n", comparer.Name, merger.Name, formatVersion, formatMajorVersion)
-	golden(t, "keys.txt", b.String())
-}
-
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("..", "..", "testdata", "storage", name)
-	if *rewrite {
-		check(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		check(t, os.WriteFile(path, []byte(got), 0o644))
-	}
-	want, err := os.ReadFile(path)
-	check(t, err)
-	if got != string(want) {
-		t.Errorf("%s is\n%s, want\n%s", name, got, want)
-	}
+	return append(append(AppendPrefix(nil, id, token, key), MarkerRow), clustering...)
 }
 
 // drawPart draws bytes that the escape has to deal with.
@@ -97,15 +62,15 @@ func TestKeysSortAsTheirParts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := drawPlace(t), drawPlace(t)
 		ka, kb := fullKey(a.id, a.token, a.key, a.clustering), fullKey(b.id, b.token, b.key, b.clustering)
-		if got, want := comparer.Compare(ka, kb), comparePlace(a, b); got != want {
+		if got, want := Comparer.Compare(ka, kb), comparePlace(a, b); got != want {
 			t.Fatalf("%x and %x compare as %d, want %d", ka, kb, got, want)
 		}
-		prefix := ka[:splitKey(ka)]
-		if token, key, n := parseKey(nil, ka); token != a.token || !bytes.Equal(key, a.key) || n != len(prefix) {
+		prefix := ka[:Split(ka)]
+		if token, key, n := Parse(nil, ka); token != a.token || !bytes.Equal(key, a.key) || n != len(prefix) {
 			t.Fatalf("%x parses to %d, %x, %d", ka, token, key, n)
 		}
-		header := append(bytes.Clone(prefix), markerHeader)
-		end := appendPrefixEnd(nil, prefix)
+		header := append(bytes.Clone(prefix), MarkerHeader)
+		end := AppendPrefixEnd(nil, prefix)
 		if bytes.Compare(header, ka) >= 0 || bytes.Compare(ka, end) >= 0 {
 			t.Fatalf("header %x, row %x, end %x are not in order", header, ka, end)
 		}
@@ -121,7 +86,7 @@ func TestComparerLaws(t *testing.T) {
 			k = k[:rapid.IntRange(1, len(k)).Draw(t, "length")]
 		}
 		if rapid.IntRange(0, 9).Draw(t, name+" is a system key") == 0 {
-			k = appendSystemKey(nil, spaceSystem, string(p.key))
+			k = AppendSystem(nil, SpaceSystem, string(p.key))
 		}
 		return k
 	}
@@ -130,14 +95,14 @@ func TestComparerLaws(t *testing.T) {
 		if bytes.Compare(a, b) > 0 {
 			a, b = b, a
 		}
-		pa, pb := a[:splitKey(a)], b[:splitKey(b)]
-		if splitKey(pa) != len(pa) {
-			t.Fatalf("the prefix %x of %x has the prefix %x", pa, a, pa[:splitKey(pa)])
+		pa, pb := a[:Split(a)], b[:Split(b)]
+		if Split(pa) != len(pa) {
+			t.Fatalf("the prefix %x of %x has the prefix %x", pa, a, pa[:Split(pa)])
 		}
 		if bytes.Compare(pa, pb) > 0 {
 			t.Fatalf("%x < %x, yet their prefixes are not", a, b)
 		}
-		if comparer.AbbreviatedKey(a) > comparer.AbbreviatedKey(b) {
+		if Comparer.AbbreviatedKey(a) > Comparer.AbbreviatedKey(b) {
 			t.Fatalf("abbreviated keys of %x and %x", a, b)
 		}
 		checkSuccessors(t, a, b, pa, pb)
@@ -145,11 +110,11 @@ func TestComparerLaws(t *testing.T) {
 }
 
 func checkSuccessors(t *rapid.T, a, b, pa, pb []byte) {
-	if s := comparer.Successor(nil, a); bytes.Compare(a, s) > 0 {
+	if s := Comparer.Successor(nil, a); bytes.Compare(a, s) > 0 {
 		t.Fatalf("successor %x of %x", s, a)
 	}
-	next := comparer.ImmediateSuccessor(nil, pa)
-	if bytes.Compare(pa, next) >= 0 || splitKey(next) != len(next) {
+	next := Comparer.ImmediateSuccessor(nil, pa)
+	if bytes.Compare(pa, next) >= 0 || Split(next) != len(next) {
 		t.Fatalf("immediate successor %x of %x", next, pa)
 	}
 	if bytes.Compare(pa, pb) < 0 && bytes.Compare(pb, next) < 0 {
@@ -158,7 +123,7 @@ func checkSuccessors(t *rapid.T, a, b, pa, pb []byte) {
 	if bytes.Equal(a, b) {
 		return
 	}
-	if s := comparer.Separator(nil, a, b); bytes.Compare(a, s) > 0 || bytes.Compare(s, b) >= 0 {
+	if s := Comparer.Separator(nil, a, b); bytes.Compare(a, s) > 0 || bytes.Compare(s, b) >= 0 {
 		t.Fatalf("separator %x of %x and %x", s, a, b)
 	}
 }
@@ -171,11 +136,11 @@ func TestRangeBounds(t *testing.T) {
 		if token == vnodes.MinToken {
 			return // no partition has it
 		}
-		id := row.StorageID(rapid.SampledFrom([]uint32{1, uint32(maxStorageID)}).Draw(t, "id"))
+		id := row.StorageID(rapid.SampledFrom([]uint32{1, uint32(MaxStorageID)}).Draw(t, "id"))
 		key := fullKey(id, token, []byte("\xff\xff"), []byte("c"))
 		inside := 0
-		for _, part := range unwrap(r) {
-			lower, upper := appendRangeBounds(nil, nil, id, part)
+		for _, part := range Unwrap(r) {
+			lower, upper := AppendRangeBounds(nil, nil, id, part)
 			if bytes.Compare(lower, key) <= 0 && bytes.Compare(key, upper) < 0 {
 				inside++
 			}
@@ -188,21 +153,21 @@ func TestRangeBounds(t *testing.T) {
 
 func TestKeyFormatter(t *testing.T) {
 	k := fullKey(7, -3, []byte("a\x00"), []byte("c"))
-	if got := fmt.Sprint(keyFormatter(k)); got != "7/-3/6100/0263" {
+	if got := fmt.Sprint(Formatter(k)); got != "7/-3/6100/0263" {
 		t.Errorf("got %s", got)
 	}
-	if got := fmt.Sprint(keyFormatter(k[:9])); got != hex.EncodeToString(k[:9]) {
+	if got := fmt.Sprint(Formatter(k[:9])); got != hex.EncodeToString(k[:9]) {
 		t.Errorf("a cut key prints as %s", got)
 	}
 }
 
 func TestMergerRefusesOtherKeys(t *testing.T) {
-	for _, key := range [][]byte{appendSystemKey(nil, spaceSystem, "x"), {1}, append(appendPrefix(nil, 1, 0, []byte("k")), 9)} {
-		if m, err := merger.Merge(key, nil); err == nil {
+	for _, key := range [][]byte{AppendSystem(nil, SpaceSystem, "x"), {1}, append(AppendPrefix(nil, 1, 0, []byte("k")), 9)} {
+		if m, err := Merger.Merge(key, nil); err == nil {
 			t.Errorf("key %x: got %v", key, m)
 		}
 	}
-	if _, ok := any(new(valueMerger)).(pebble.DeletableValueMerger); ok {
+	if _, ok := any(new(ValueMerger)).(pebble.DeletableValueMerger); ok {
 		t.Error("the merger must not be able to delete (Pebble issue 6168)")
 	}
 }
@@ -211,15 +176,15 @@ func TestMergerRefusesOtherKeys(t *testing.T) {
 func FuzzParseKey(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(fullKey(7, -3, []byte("a\x00b"), []byte("c")))
-	f.Add(appendSystemKey(nil, spaceSystem, "log/1"))
-	f.Add(append(appendPrefix(nil, 1, 0, nil)[:fixedBytes], 0))
+	f.Add(AppendSystem(nil, SpaceSystem, "log/1"))
+	f.Add(append(AppendPrefix(nil, 1, 0, nil)[:FixedBytes], 0))
 	f.Fuzz(func(t *testing.T, k []byte) {
-		_ = fmt.Sprint(keyFormatter(k))
-		token, key, n := parseKey(nil, k)
-		if split := splitKey(k); n > 0 && k[0]|k[1]|k[2]|k[3] != 0 && split > n {
+		_ = fmt.Sprint(Formatter(k))
+		token, key, n := Parse(nil, k)
+		if split := Split(k); n > 0 && k[0]|k[1]|k[2]|k[3] != 0 && split > n {
 			t.Errorf("%x: parse ends at %d, split at %d", k, n, split)
 		}
-		if again := appendPrefix(nil, row.StorageID(7), token, key); n > 0 && len(again) == n && splitKey(again) != n {
+		if again := AppendPrefix(nil, row.StorageID(7), token, key); n > 0 && len(again) == n && Split(again) != n {
 			t.Errorf("%x: written back as %x", k, again)
 		}
 	})
