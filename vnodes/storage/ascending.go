@@ -6,6 +6,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -16,7 +17,7 @@ var minAscendingReads = sizes.Vary("storage.minAscendingReads", 32, 2)
 // stored. They share an iterator, whose seeks go on from the blocks that it has open. So all see the state at its opening.
 type ascending struct {
 	source
-	it    iterator
+	it    lend.Iterator
 	table *table
 }
 
@@ -27,7 +28,7 @@ func (e *engineCore) openAscending(from source, t *table, reads int) *ascending 
 	}
 	lower, upper := keys.TableSpan(t.id)
 	before := e.doubt.glance(&e.doubt.all)
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}))
+	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}))
 	if err != nil {
 		return nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -265,7 +266,7 @@ type flushedRow struct {
 // meanwhile, so do may wait.
 func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
 	for from, upper := keys.TableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
-		it, err := lending(bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
+		it, err := lend.Iter(bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 const (
@@ -200,7 +201,7 @@ func getsZstd(codec *block.CompressionProfile, data []byte) bool {
 // suits reports whether a write was most of its row, in a narrow partition.
 func (s *blobSelection) suits(w *largeWrite) (bool, error) {
 	prefix := w.key[:keys.Split(w.key)]
-	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: keys.AppendPrefixEnd(nil, prefix)}))
+	it, err := lend.Iter(s.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: keys.AppendPrefixEnd(nil, prefix)}))
 	if err != nil {
 		return false, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 const (
@@ -118,7 +119,7 @@ func (s *blobSets) lookUpChunks(w *write) error {
 
 func (s *blobSets) exists(t *table, key []byte) (found bool, err error) {
 	err = s.readPublished(doubtSlot(t.id, t.tokenIn(key)), func() error {
-		it, err := lending(s.db.NewIter(nil))
+		it, err := lend.Iter(s.db.NewIter(nil))
 		if err != nil {
 			return err
 		}

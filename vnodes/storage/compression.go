@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
@@ -261,7 +262,7 @@ func hasCodec(f *pebble.SSTableInfo, level int, want *block.CompressionProfile) 
 // touchEntries deletes a key that lies among the entries of a span, and that no entry can have. So it races with no
 // writer. For a span within one partition of the table, or of a view, the key lies outside, and the file stays.
 func (c *compression) touchEntries(x *index, span pebble.KeyRange) error {
-	it, err := lending(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	it, err := lend.Iter(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}
@@ -286,7 +287,7 @@ func (c *compression) touch(span pebble.KeyRange) error {
 		return err
 	}
 	defer c.leave()
-	it, err := lending(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	it, err := lend.Iter(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}

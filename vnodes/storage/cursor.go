@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // cursor walks over entries in key order, within bounds given when it was made. Rows and headers come merged. Both
@@ -31,7 +32,7 @@ type cursor interface {
 
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
-	it    iterator
+	it    lend.Iterator
 	blobs *blobs          // reads the rows in blob files; nil: Pebble does
 	blob  *direct.Fetcher // nil until there is such a row
 	keeps bool            // the blocks of blob files that it passes are worth caching
@@ -138,7 +139,7 @@ func (c *getCursor) seekPrefixGE(key []byte) bool {
 		return false
 	}
 	c.found = key
-	if c.bytes, c.closer, c.err = lendingValue(c.from.Get(key)); c.err == nil {
+	if c.bytes, c.closer, c.err = lend.Value(c.from.Get(key)); c.err == nil {
 		return true
 	}
 	if errors.Is(c.err, pebble.ErrNotFound) {

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -264,7 +265,7 @@ func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
 		s.series.mu.Lock()
 		defer s.series.mu.Unlock()
 	}
-	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // publishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
@@ -231,7 +232,7 @@ type entryCursor struct {
 
 // openEntries returns a cursor over [lower, upper). REQUIRES: the view is not newer than the source.
 func openEntries(from source, view deadView, lower, upper []byte, backward bool) (*entryCursor, error) {
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	c := &entryCursor{pebbleCursor: pebbleCursor{it: it}, view: view, lower: lower, upper: upper}
 	if c.skip.cur, c.skip.backward = &c.pebbleCursor, backward; view.runs != nil {
 		c.skip.view = &c.view

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -178,7 +179,7 @@ func (c *entryCopy) writeAll(to *record.Writer, ranges []pebble.KeyRange) error 
 	for _, r := range ranges {
 		_ = b.DeleteRange(r.Start, r.End, nil) // fails only for indexed batches
 	}
-	it, err := lending(c.core.db.NewIter(nil))
+	it, err := lend.Iter(c.core.db.NewIter(nil))
 	if err != nil {
 		return err
 	}
@@ -241,7 +242,7 @@ func (c *entryCopy) update(keys [][]byte) error {
 	}
 	b := new(pebble.Batch)
 	for _, key := range keys {
-		value, closer, err := lendingValue(c.core.db.Get(key))
+		value, closer, err := lend.Value(c.core.db.Get(key))
 		if err == nil {
 			err = errors.Join(b.Set(key, value, nil), closer.Close())
 		} else if errors.Is(err, pebble.ErrNotFound) {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 const (
@@ -244,15 +245,15 @@ func (r *reader) mayUseHeaderCache() bool {
 
 // newIterator opens the reader's iterator. If the cache has the header that the iterator sees, it sets r.cached, and
 // the iterator has only the rows. A pin can use a header that has not changed since.
-func (r *reader) newIterator(from source) (it iterator, err error) {
+func (r *reader) newIterator(from source) (it lend.Iterator, err error) {
 	if r.spec.Local.Once && r.spec.Key == nil {
 		var uncached *pebble.Iterator
 		uncached, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
-		return lending(uncached, err)
+		return lend.Iter(uncached, err)
 	}
 	if r.cached != nil { // a rowReader has kept it
 		r.lower[len(r.prefix)] = keys.MarkerRow
-		return lending(from.NewIter(&r.bounds))
+		return lend.Iter(from.NewIter(&r.bounds))
 	}
 	var entry *headerEntry
 	pin, pinned := from.(*pinSource)
@@ -260,14 +261,14 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 		entry = r.core.headers.find(r.prefix)
 	}
 	if entry == nil {
-		return lending(from.NewIter(&r.bounds))
+		return lend.Iter(from.NewIter(&r.bounds))
 	}
 	if it, err = r.openCached(entry); err == nil && pinned {
 		if entry.changed.Load() > pin.headerClock {
 			r.cached = nil
 		}
 		if err = it.Close(); err == nil {
-			it, err = lending(from.NewIter(&r.bounds))
+			it, err = lend.Iter(from.NewIter(&r.bounds))
 		}
 	}
 	if err == nil && r.cached != nil {
@@ -280,7 +281,7 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 
 // openCached opens an iterator over the present state, and sets r.cached to the header that it sees. r.cached stays nil
 // if the entry was dropped meanwhile.
-func (r *reader) openCached(entry *headerEntry) (iterator, error) {
+func (r *reader) openCached(entry *headerEntry) (lend.Iterator, error) {
 	cache := &r.core.headers
 	entry.used.Store(cache.clock.Add(1))
 	entry.updating.Lock()
@@ -308,10 +309,10 @@ func (r *reader) openCached(entry *headerEntry) (iterator, error) {
 
 // openBetweenWrites opens an iterator that sees exactly the writes that the entry has. It waits for writers only if the
 // partition is being written.
-func (r *reader) openBetweenWrites(entry *headerEntry) (it iterator, pending [][]byte, ok bool, err error) {
+func (r *reader) openBetweenWrites(entry *headerEntry) (it lend.Iterator, pending [][]byte, ok bool, err error) {
 	e := r.core
 	open := func() {
-		it, err = lending(e.db.NewIter(&r.bounds))
+		it, err = lend.Iter(e.db.NewIter(&r.bounds))
 		pending, ok = e.headers.pendingOf(entry)
 	}
 	word := e.doubt.wordOf(r.spec)
@@ -329,7 +330,7 @@ func (r *reader) openBetweenWrites(entry *headerEntry) (it iterator, pending [][
 }
 
 // loadHeader reads the header under a key, which may be absent.
-func loadHeader(it iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
+func loadHeader(it lend.Iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
 	header := &seekableHeader{rest: row.EmptyHeader}
 	if !it.SeekPrefixGE(key) || !bytes.Equal(it.Key(), key) {
 		return header, it.Error()

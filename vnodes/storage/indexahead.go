@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // untimedRows come first, so that a short read never calls the clock.
@@ -121,7 +122,7 @@ func (p *prefetcher) loadWave() {
 // loadBlocksOf brings a key into the block cache, and its value unless that has more than most bytes. It returns the
 // value's size. It ignores errors, because the read that follows meets them too.
 func loadBlocksOf(from source, blobs *blobs, key []byte, most int) int {
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
+	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
 	if err != nil {
 		return 0
 	}

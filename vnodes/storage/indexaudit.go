@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -172,7 +173,7 @@ func (a *audit) lost(entries []entry) (lost []entry, err error) {
 }
 
 func hasEntry(from getter, one entry) (bool, error) {
-	value, closer, err := lendingValue(from.Get(one.key))
+	value, closer, err := lend.Value(from.Get(one.key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}

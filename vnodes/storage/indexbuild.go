@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -332,7 +333,7 @@ func (si *Indexes) absent() (ids []row.StorageID, err error) {
 	tables := si.tables.Load()
 	all := keys.AppendSystem(nil, keys.SpaceEngine, indexPrefix)
 	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.
-	it, err := lending(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: keys.AppendSystem(nil, keys.SpaceEngine+1, "")}))
+	it, err := lend.Iter(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: keys.AppendSystem(nil, keys.SpaceEngine+1, "")}))
 	if err != nil {
 		return nil, err
 	}

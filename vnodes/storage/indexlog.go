@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // maxEpochBytes bounds the records of an epoch, as half a memtable does. Further changes are left to a walk.
@@ -266,7 +267,7 @@ func (s frozenState) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
 }
 
 func (s frozenState) Get(key []byte) (value []byte, _ io.Closer, err error) {
-	it, err := lending(s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true}))
+	it, err := lend.Iter(s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true}))
 	if err != nil {
 		return nil, nil, err
 	}

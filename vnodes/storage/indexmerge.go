@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // mergedTermBytes bounds the memory of a termMerge. It has room for about 100,000 terms.
@@ -40,7 +41,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
 	}
-	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -65,7 +66,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 }
 
 // keyOr returns a copy of an iterator's key, or end if it has none.
-func keyOr(it iterator, end []byte) []byte {
+func keyOr(it lend.Iterator, end []byte) []byte {
 	if it.Valid() {
 		return bytes.Clone(it.Key())
 	}
@@ -73,7 +74,7 @@ func keyOr(it iterator, end []byte) []byte {
 }
 
 // begin collects the first entry of as many terms as fit, and leaves the iterator at the next term.
-func (m *termMerge) begin(s *indexSweep, it iterator) error {
+func (m *termMerge) begin(s *indexSweep, it lend.Iterator) error {
 	var seek []byte
 	for ok, size := it.First(), 0; ok && size < mergedTermBytes && s.ended() == nil; ok = it.SeekGE(seek) {
 		s.task.Checkpoint()
@@ -88,7 +89,7 @@ func (m *termMerge) begin(s *indexSweep, it iterator) error {
 }
 
 // take returns the entries of the next rows: walkEntries, and the rest of the last row.
-func (m *termMerge) take(s *indexSweep, it iterator) (entries []entry, _ error) {
+func (m *termMerge) take(s *indexSweep, it lend.Iterator) (entries []entry, _ error) {
 	var lastRow, seek []byte
 	for len(m.heads) > 0 && (len(entries) < walkEntries || bytes.Equal(m.heads[0].place(), lastRow)) {
 		s.task.Checkpoint()

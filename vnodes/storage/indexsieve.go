@@ -8,13 +8,14 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // sieve walks the entries of ReadSpec.Local.Also beside those that lead: both are in the table's order. To see that an entry is absent costs a fraction of reading its row.
 type sieve struct {
 	index *index
-	it    iterator
+	it    lend.Iterator
 	key   []byte // the term and its marker, which are head bytes; then the last place asked for
 	head  int
 	ok    bool
@@ -31,7 +32,7 @@ func (m *matcher) openSieve(from source, t *table, also *storeapi.Match) error {
 		return nil
 	}
 	term := (*indexes)[i].appendTerm(nil, also.Value)
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: keys.AppendPrefixEnd(nil, term)}))
+	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: term, UpperBound: keys.AppendPrefixEnd(nil, term)}))
 	if err == nil {
 		m.sieve = &sieve{index: (*indexes)[i], it: it, key: append(term, keys.MarkerRow), head: len(term) + 1, ok: it.First()}
 	}

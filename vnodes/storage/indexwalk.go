@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -82,7 +83,7 @@ func (si *Indexes) loadWalk(x *index) error {
 	if w.loaded {
 		return nil
 	}
-	value, closer, err := lendingValue(si.db.Get(walkKey(x.ID)))
+	value, closer, err := lend.Value(si.db.Get(walkKey(x.ID)))
 	if err == nil {
 		value = bytes.Clone(value)
 		err = closer.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -105,7 +106,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 	if !l.raw {
 		return l.e.Read(ctx, &storeapi.ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
 	}
-	value, closer, err := lendingValue(l.e.db.Get(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow)))
+	value, closer, err := lend.Value(l.e.db.Get(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow)))
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error) {
 	if l.raw {
 		lower, upper := keys.TableSpan(limitTable)
-		it, err := lending(l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+		it, err := lend.Iter(l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 		if err != nil {
 			return 0, err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -81,7 +82,7 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 	defer p.steps.End()
 	defer budget.Recover(&err, "preparing rows")
 	lower, upper := keys.TableSpan(p.table.id)
-	stored, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	stored, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
 	return p.e.verdict(p.e.db.Apply(w.batch, pebble.NoSync))
 }
 
-func (p *preparedRows) addRows(m *row.Mutation, stored iterator) error {
+func (p *preparedRows) addRows(m *row.Mutation, stored lend.Iterator) error {
 	p.table.seeRows(m)
 	p.key = keys.AppendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
 	prefix := len(p.key)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -43,7 +44,7 @@ func (r *reader) loadSlices(wave []storeapi.Slice) {
 		if s.End != nil {
 			bounds.UpperBound = r.keyOfRow(s.End)
 		}
-		it, err := lending(r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds}))
+		it, err := lend.Iter(r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds}))
 		if err != nil {
 			break
 		}

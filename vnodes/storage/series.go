@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -193,7 +194,7 @@ func (st *seriesTables) load(o *Options) (err error) {
 }
 
 func (st *seriesTables) replay(s *seriesStore) error {
-	it, err := lending(st.db.NewIter(&pebble.IterOptions{
+	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, s.id, areaLog), UpperBound: appendArea(nil, s.id, areaLog+1),
 	}))
 
@@ -342,13 +343,13 @@ func (st *seriesTables) pin() *pinned {
 }
 
 // view returns an iterator over the table, and its heads of the same moment.
-func (s *seriesStore) view(from source, o *pebble.IterOptions) (iterator, heads, error) {
+func (s *seriesStore) view(from source, o *pebble.IterOptions) (lend.Iterator, heads, error) {
 	if p, ok := from.(*pinned); ok {
-		it, err := lending(p.NewIter(o))
+		it, err := lend.Iter(p.NewIter(o))
 		return it, p.heads[s.id], err
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	it, err := lending(from.NewIter(o))
+	it, err := lend.Iter(from.NewIter(o))
 	return it, s.heads(), err
 }

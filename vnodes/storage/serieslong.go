@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // A chunk costs some 60 bytes and a seek, however few rows it has. So where a series has few rows in a window, they
@@ -27,7 +28,7 @@ func (e *Engine) AllowSeriesFormat4() { e.series.allowFormat4.Store(true) }
 
 // findLongChunks notes whether a table that is being opened has any.
 func (st *seriesTables) findLongChunks(s *seriesStore) error {
-	it, err := lending(st.db.NewIter(&pebble.IterOptions{
+	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, s.id, firstPeriod), UpperBound: appendArea(nil, s.id, firstWindow),
 	}))
 
@@ -113,7 +114,7 @@ func (p *packer) withLongChunks(rows []row.Entry, first, last area) ([]row.Entry
 func (p *packer) nextIn() bool { return p.fulls.Next() && bytes.HasPrefix(p.fulls.Key(), p.prefix) }
 
 // openAt opens the chunk under an iterator.
-func openAt(it iterator, c *series.Chunk) error {
+func openAt(it lend.Iterator, c *series.Chunk) error {
 	stored, err := it.ValueAndErr()
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func openAt(it iterator, c *series.Chunk) error {
 // trimPeriod takes the expired rows out of the long chunks of the period that has the cut-off.
 func (p *packer) trimPeriod() (err error) {
 	period := windowAt(p.def, p.def.Cutoff).period()
-	it, err := lending(p.owner.db.NewIter(&pebble.IterOptions{
+	it, err := lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{
 		LowerBound: appendArea(nil, p.s.id, period), UpperBound: appendArea(nil, p.s.id, period+1),
 	}))
 

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -56,8 +57,8 @@ type packer struct {
 
 	// A pass changes each series once, so its iterators need not see its own writes. They must not seek among many of
 	// them either: Pebble steps over each entry that is newer than an iterator.
-	smalls     iterator // only moves forward
-	fulls      iterator // ends with each batch; nil: not open
+	smalls     lend.Iterator // only moves forward
+	fulls      lend.Iterator // ends with each batch; nil: not open
 	settle     bool
 	wide       bool // see serieswide.go
 	tookSmalls bool
@@ -182,7 +183,7 @@ func (p *packer) pass(view series.HeadView, settled *vnodes.Range) (err error) {
 	if !whole {
 		lower, upper = areaBounds(p.s.id, areaSmall, *settled)
 	}
-	if p.smalls, err = lending(p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})); err != nil {
+	if p.smalls, err = lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
@@ -234,7 +235,7 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 
 func (p *packer) openFulls() (err error) {
 	if id := p.s.id; p.fulls == nil {
-		p.fulls, err = lending(p.owner.db.NewIter(&pebble.IterOptions{
+		p.fulls, err = lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{
 			LowerBound: appendArea(nil, id, firstPeriod), UpperBound: appendArea(nil, id, lastWindow+1),
 		}))
 

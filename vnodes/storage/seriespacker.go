@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -181,7 +182,7 @@ func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 
 func (p *packer) dropSpan(span pebble.KeyRange) error {
 	st, ctx := p.owner, p.ctx
-	it, err := lending(st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (p *packer) dropSpan(span pebble.KeyRange) error {
 // bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
 func (st *seriesTables) bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
 	_, upper := keys.TableSpan(id)
-	it, err := lending(st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper}))
+	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper}))
 	if err != nil {
 		return nil, err
 	}
@@ -254,7 +255,7 @@ func (st *seriesTables) size(id row.StorageID, r vnodes.Range) (total uint64, er
 // touchChunk writes a chunk or a head entry again as it is, if it is still there.
 func (st *seriesTables) touchChunk(s *seriesStore, key []byte) error {
 	return st.withTurn(context.Background(), s, func(p *packer) error {
-		value, closer, err := lendingValue(st.db.Get(key))
+		value, closer, err := lend.Value(st.db.Get(key))
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}

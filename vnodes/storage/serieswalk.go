@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // seriesWalk reads a series table as it was at one moment: it lists series in order, and gives each one's header and rows.
@@ -21,9 +22,9 @@ type seriesWalk struct {
 	def    *series.Definition
 	span   series.Span // no row outside it is wanted
 	heads  heads
-	fulls  iterator
-	others iterator // for headers and small chunks; a clone of fulls
-	longs  iterator // another clone, made for the first walk over long chunks
+	fulls  lend.Iterator
+	others lend.Iterator // for headers and small chunks; a clone of fulls
+	longs  lend.Iterator // another clone, made for the first walk over long chunks
 	err    error
 
 	bounds, otherBounds pebble.IterOptions
@@ -83,7 +84,7 @@ func walkSeries(from source, t *table, in series.Span) (_ *seriesWalk, err error
 	if w.fulls, w.heads, err = t.series.view(from, &w.bounds); err != nil {
 		return nil, err
 	}
-	if w.others, err = lending(w.fulls.Clone(pebble.CloneOptions{IterOptions: &w.otherBounds})); err != nil {
+	if w.others, err = lend.Iter(w.fulls.Clone(pebble.CloneOptions{IterOptions: &w.otherBounds})); err != nil {
 		return nil, errors.Join(err, w.fulls.Close())
 	}
 	w.t, w.def = t, t.series.def.Load() // after the view: it is no older than any drop of windows in there
@@ -107,7 +108,7 @@ func (w *seriesWalk) close() error {
 }
 
 // valid notes the error of an iterator that found nothing.
-func (w *seriesWalk) valid(it iterator, found bool) bool {
+func (w *seriesWalk) valid(it lend.Iterator, found bool) bool {
 	if !found && w.err == nil {
 		w.err = it.Error()
 	}
@@ -200,7 +201,7 @@ func (w *seriesWalk) seekAreas(anew bool) *series.Name {
 	return &w.order[0].next
 }
 
-func (w *seriesWalk) iteratorOf(a area) iterator {
+func (w *seriesWalk) iteratorOf(a area) lend.Iterator {
 	if a < firstPeriod {
 		return w.others
 	}
@@ -270,7 +271,7 @@ func (w *seriesWalk) header() []byte {
 	return w.value(w.others)
 }
 
-func (w *seriesWalk) value(it iterator) []byte {
+func (w *seriesWalk) value(it lend.Iterator) []byte {
 	value, err := it.ValueAndErr()
 	if err != nil && w.err == nil {
 		w.err = err
@@ -333,7 +334,7 @@ func (w *seriesWalk) nextFull(run int) (chunk, last []byte, err error) {
 			return nil, nil, nil
 		}
 		if w.longs == nil {
-			if w.longs, err = lending(it.Clone(pebble.CloneOptions{})); err != nil {
+			if w.longs, err = lend.Iter(it.Clone(pebble.CloneOptions{})); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -383,7 +384,7 @@ func (w *seriesWalk) findArea(r *chunkRun) bool {
 }
 
 // seekFull goes to the series' first chunk of the walk in the run's area, or else beyond its chunks there.
-func (w *seriesWalk) seekFull(r *chunkRun, it iterator) bool {
+func (w *seriesWalk) seekFull(r *chunkRun, it lend.Iterator) bool {
 	r.prefix = append(w.prefixIn(r.prefix[:0], r.at), markerValue)
 	w.seek = append(w.seek[:0], r.prefix...)
 	if !w.reverse {

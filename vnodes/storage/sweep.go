@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -209,7 +210,7 @@ func (s *sweep) open(from, upper []byte) (cursor, error) {
 		return newMemCursor(s.t.memory, from, upper, false), nil
 	}
 	defer s.e.hot.lockAll()()
-	it, err := lending(s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper}))
+	it, err := lend.Iter(s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper}))
 	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // readDoomed reads them again
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // sweepRead is hit after a sweep has read the keys that it rewrites, and before it keeps writers out.
@@ -50,7 +51,7 @@ func (s *sweep) tryLockDoomed() ([][]byte, func(), error) {
 
 func (s *sweep) readDoomed() (values [][]byte, err error) {
 	unlock := s.e.hot.lockAll() // As in open, no flush may hide a row.
-	it, err := lending(s.e.db.NewIter(nil))
+	it, err := lend.Iter(s.e.db.NewIter(nil))
 	unlock()
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -36,7 +37,7 @@ func (e *Engine) GetSystem(key string) ([]byte, error) {
 }
 
 func (e *engineCore) getSystem(key string) ([]byte, error) {
-	value, closer, err := lendingValue(e.db.Get(keys.AppendSystem(nil, keys.SpaceSystem, key)))
+	value, closer, err := lend.Value(e.db.Get(keys.AppendSystem(nil, keys.SpaceSystem, key)))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -186,10 +187,10 @@ func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, v
 }
 
 // systemIterator stands for what was visible when it was made.
-func (e *engineCore) systemIterator(o *pebble.IterOptions) (iterator, error) {
+func (e *engineCore) systemIterator(o *pebble.IterOptions) (lend.Iterator, error) {
 	for {
 		before := e.doubt.glance(&e.doubt.system)
-		it, err := lending(e.db.NewIter(o))
+		it, err := lend.Iter(e.db.NewIter(o))
 		if err != nil || before.sawAll(&e.doubt) {
 			return it, err
 		}

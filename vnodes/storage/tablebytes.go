@@ -7,6 +7,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // measuredBytes is the estimate up to which TableBytes reads a table's keys.
@@ -27,7 +28,7 @@ func (e *Engine) TableBytes(id row.StorageID) (uint64, error) {
 		return estimate, err
 	}
 	lower, upper := keys.TableSpan(id)
-	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 	if err != nil {
 		return 0, err
 	}

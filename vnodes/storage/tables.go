@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -367,7 +368,7 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 // nextStored gives the first storage id at or above id that follows the prefix in any key.
 func (d *dropper) nextStored(prefix []byte, id row.StorageID) (next row.StorageID, found bool, err error) {
 	withID := func(id row.StorageID) []byte { return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(id)) }
-	it, err := lending(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(keys.MaxStorageID + 1)}))
+	it, err := lend.Iter(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(keys.MaxStorageID + 1)}))
 	if err != nil {
 		return 0, false, err
 	}

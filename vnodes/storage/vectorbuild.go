@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
@@ -380,7 +381,7 @@ func (b *vectorBuild) deleteOld() error {
 			break
 		}
 	}
-	it, err := lending(vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}

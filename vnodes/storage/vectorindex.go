@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -220,7 +221,7 @@ func (vi *vectorIndexes) open(x *index) error {
 }
 
 func (vi *vectorIndexes) decodeValue(key []byte, decode func(value []byte) error) error {
-	value, closer, err := lendingValue(vi.db.Get(key))
+	value, closer, err := lend.Value(vi.db.Get(key))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
@@ -265,7 +266,7 @@ func (r *listReader) load(number int, visit func(*postings, listPart)) (whole bo
 	}
 	p.reset()
 	lower := r.g.appendList(nil, number)
-	it, err := lending(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.AppendPrefixEnd(nil, lower)}))
+	it, err := lend.Iter(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.AppendPrefixEnd(nil, lower)}))
 	if err != nil {
 		return false, err
 	}

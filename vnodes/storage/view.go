@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -302,8 +303,8 @@ func (r *rowReader) keptHeader() (_ *seekableHeader, err error) {
 		return nil, nil
 	}
 	if r.header == nil {
-		var it iterator
-		if it, err = lending(r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)})); err != nil {
+		var it lend.Iterator
+		if it, err = lend.Iter(r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)})); err != nil {
 			return nil, err
 		}
 		r.header, err = loadHeader(it, r.headerKey, &headerCost{})

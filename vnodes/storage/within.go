@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -106,7 +107,7 @@ func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boun
 	}
 	defer e.leave()
 	lower, upper := keys.AppendRangeBounds(nil, nil, id, r)
-	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return first, last, err
 	}

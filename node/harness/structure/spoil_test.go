@@ -62,12 +62,12 @@ func TestTheStoreReadsPebbleThroughLending(t *testing.T) {
 	// A frozenState is never read, only cloned. An SSTable's own iterator takes other arguments.
 	plain := regexp.MustCompile(`= [\w.]+\.(NewIter\((&|o\)|nil\))|Clone\(pebble)|closer, [\w.]+ :?= [\w.]+\.Get\(`)
 	for _, s := range all {
-		if s.test || s.pkg != "vnodes/storage" {
+		if s.test || !isIn(s.pkg, "vnodes/storage") || s.pkg == "vnodes/storage/direct" {
 			continue
 		}
 		for line := range strings.Lines(string(s.raw)) {
 			if plain.MatchString(line) && !strings.Contains(line, "it, _ := si.db.NewIter(nil)") {
-				t.Errorf("%s: pass the results to lending or lendingValue: %s", s.path, strings.TrimSpace(line))
+				t.Errorf("%s: pass the results to lend.Iter or lend.Value: %s", s.path, strings.TrimSpace(line))
 			}
 		}
 	}

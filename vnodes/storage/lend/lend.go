@@ -1,4 +1,6 @@
-package storage
+// Package lend stands between the store and Pebble's iterators and values, whose bytes are only lent. In tests it
+// spoils those bytes when the loan ends, so that code which keeps them fails. Start reading at Iter.
+package lend
 
 import (
 	"bytes"
@@ -11,8 +13,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
-// iterator is what the store uses of a *pebble.Iterator. A key or a value is valid until the iterator moves or is closed.
-type iterator interface {
+// Iterator is what the store uses of a *pebble.Iterator. A key or a value is valid until the iterator moves or is closed.
+type Iterator interface {
 	First() bool
 	Last() bool
 	Next() bool
@@ -39,8 +41,8 @@ type iterator interface {
 	Clone(pebble.CloneOptions) (*pebble.Iterator, error)
 }
 
-// lending takes the results of NewIter or Clone. A release gets Pebble's iterator itself, and a test a spoilingIterator.
-func lending(it *pebble.Iterator, err error) (iterator, error) {
+// Iter takes the results of NewIter or Clone. A release gets Pebble's iterator itself, and a test a spoilingIterator.
+func Iter(it *pebble.Iterator, err error) (Iterator, error) {
 	switch {
 	case err != nil:
 		return nil, err
@@ -50,8 +52,8 @@ func lending(it *pebble.Iterator, err error) (iterator, error) {
 	return it, nil
 }
 
-// lendingValue takes the results of Get. In a test, closing the value spoils it.
-func lendingValue(value []byte, closer io.Closer, err error) ([]byte, io.Closer, error) {
+// Value takes the results of Get. In a test, closing the value spoils it.
+func Value(value []byte, closer io.Closer, err error) ([]byte, io.Closer, error) {
 	if err != nil || !buffers.Spoiling() {
 		return value, closer, err
 	}

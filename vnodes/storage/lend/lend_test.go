@@ -1,4 +1,4 @@
-package storage
+package lend
 
 import (
 	"testing"
@@ -15,13 +15,13 @@ func TestKeptKeysAndValuesOfPebbleAreSpoiled(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, move := range map[string]func(iterator){
-		"Next":   func(it iterator) { it.Next() },
-		"Prev":   func(it iterator) { it.Prev() },
-		"SeekGE": func(it iterator) { it.SeekGE([]byte("second")) },
-		"Close":  func(it iterator) { _ = it.Close() },
+	for name, move := range map[string]func(Iterator){
+		"Next":   func(it Iterator) { it.Next() },
+		"Prev":   func(it Iterator) { it.Prev() },
+		"SeekGE": func(it Iterator) { it.SeekGE([]byte("second")) },
+		"Close":  func(it Iterator) { _ = it.Close() },
 	} {
-		it := must(lending(db.NewIter(nil)))
+		it := must(Iter(db.NewIter(nil)))
 		it.First()
 		key, value := it.Key(), it.Value()
 		if string(key) != "first" || string(value) != "value of first" {
@@ -35,11 +35,18 @@ func TestKeptKeysAndValuesOfPebbleAreSpoiled(t *testing.T) {
 			_ = it.Close()
 		}
 	}
-	value, closer, err := lendingValue(db.Get([]byte("first")))
+	value, closer, err := Value(db.Get([]byte("first")))
 	if err != nil || string(value) != "value of first" {
 		t.Fatalf("Get gives %q, %v", value, err)
 	}
 	if err := closer.Close(); err != nil || string(value) == "value of first" {
 		t.Errorf("after Close, the kept value is %q, %v", value, err)
 	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
 }
