@@ -2,28 +2,18 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-const blobSuffix = ".blob"
-
-// isDataFile reports whether a file is an SSTable or a blob file.
-func isDataFile(name string) bool {
-	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, blobSuffix)
-}
-
-func blobName(number uint64) string { return fmt.Sprintf("%06d%s", number, blobSuffix) }
 
 // blobsOf returns the numbers of the blob files that an SSTable refers to, in the order of its references.
 func blobsOf(f *pebble.SSTableInfo) (numbers []uint64) {
@@ -64,7 +54,7 @@ func (g *guardFS) openSharedBlob(number uint64) (vfs.File, error) {
 
 // blobNumber returns the number of a blob file, if a path names one in the store's directory.
 func (g *guardFS) blobNumber(path string) (uint64, bool) {
-	number, ok := fileNumber(path)
+	number, ok := storefile.Number(path)
 	return number, ok && path == g.e.blobPath(number)
 }
 

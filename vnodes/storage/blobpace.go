@@ -27,8 +27,8 @@ func (bs *blobs) awaitFlush() {
 	}
 	bs.pace.slept.Add(1)
 	defer bs.flushing.hurry()()
-	bs.braking.lock()
-	defer bs.braking.unlock()
+	bs.braking.Lock()
+	defer bs.braking.Unlock()
 	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
 		time.Sleep(time.Millisecond)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -88,10 +89,10 @@ type countedReads struct {
 
 func (c *readCounts) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	f, err := c.FS.Open(name, options...)
-	if err != nil || !isDataFile(name) {
+	if err != nil || !storefile.IsData(name) {
 		return f, err
 	}
-	counted := &countedReads{File: f, counts: c, isBlob: strings.HasSuffix(name, blobSuffix)}
+	counted := &countedReads{File: f, counts: c, isBlob: strings.HasSuffix(name, storefile.BlobSuffix)}
 	if counted.isBlob {
 		c.openBlobs.Add(1)
 	}

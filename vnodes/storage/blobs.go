@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // minBlobBytes is the smallest row that goes to a blob file. Tombstones are smaller.
@@ -35,17 +36,17 @@ type blobs struct {
 	rewriter  blobRewriter
 	compactor *compactor
 	plans     sync.Map // direct.Job -> *blobPlan
-	failures  blobFailures
+	failures  storefile.BlobFailures
 
 	relocated atomic.Uint64 // bytes
 	pause     time.Duration // before the next run of reclaimBlobs, which alone uses it
 
-	braking ioLock // Writes take turns in awaitFlush, so that more writers do not weaken it.
+	braking storefile.IOLock // Writes take turns in awaitFlush, so that more writers do not weaken it.
 }
 
 func (bs *blobs) init(core *engineCore, o *Options, touch spanToucher, c *compactor) {
 	bs.engineCore, bs.compactor, bs.look = core, c, make(chan struct{}, 1)
-	bs.braking = make(ioLock, 1)
+	bs.braking = make(storefile.IOLock, 1)
 	bs.sets.init(core, &bs.selection)
 	bs.selection.init(core, o.EagerBlobBytes, bs.sets.stale)
 	bs.rewriter = blobRewriter{

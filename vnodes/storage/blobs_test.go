@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -331,7 +332,7 @@ func TestStoreThatLacksABlobFileIsRefused(t *testing.T) {
 	writeBlobs(t, e, 20)
 	number := allBlobs(must(e.files()))[0]
 	check(t, errors.Join(e.Close(), fs.Remove(e.blobPath(number))))
-	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), blobName(number)) {
+	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), storefile.BlobName(number)) {
 		t.Error(err)
 	}
 }
@@ -400,7 +401,7 @@ func TestBlobWritesWaitForASlowFlush(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	synctest.Test(t, func(t *testing.T) {
 		e := openBlobs(t, disk.Watch(disk.Memory(), func(op disk.Op) error {
-			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, blobSuffix) {
+			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, storefile.BlobSuffix) {
 				time.Sleep(time.Millisecond)
 			}
 			return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // allBlobs returns the numbers of the blob files that some SSTables refer to, ascending.
@@ -68,7 +69,7 @@ func (fs withoutLogs) List(dir string) ([]string, error) {
 }
 
 // Lock implements vfs.FS.
-func (withoutLogs) Lock(string) (io.Closer, error) { return blackHole{}, nil }
+func (withoutLogs) Lock(string) (io.Closer, error) { return storefile.BlackHole{}, nil }
 
 // checkExist refuses a store that lacks a blob file, as Pebble does for SSTables. It runs before Pebble opens the store,
 // because that starts compactions, and Pebble 2.1.7 panics if one needs such a file.

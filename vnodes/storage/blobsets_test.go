@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -197,7 +198,7 @@ type stuckBlobs struct {
 }
 
 func (f *stuckBlobs) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	if strings.HasSuffix(name, blobSuffix) {
+	if strings.HasSuffix(name, storefile.BlobSuffix) {
 		f.waiting.Add(1)
 		<-f.released
 	}

@@ -14,17 +14,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 func blobFilesIn(fs disk.FS, dir string) []string {
-	return slices.DeleteFunc(must(fs.List(dir)), func(name string) bool { return !strings.HasSuffix(name, blobSuffix) })
+	return slices.DeleteFunc(must(fs.List(dir)), func(name string) bool { return !strings.HasSuffix(name, storefile.BlobSuffix) })
 }
 
 func TestFlushIsRetriedWhenABlobFileFindsNoSpace(t *testing.T) {
-	for _, size := range []int{4 * tableWriteBytes, blobRowBytes} { // the write fails amid the file, or at its end
+	for _, size := range []int{4 * storefile.TableWriteBytes, blobRowBytes} { // the write fails amid the file, or at its end
 		var writes atomic.Int64
 		e := openBlobs(t, disk.Watch(disk.Crashable(), func(op disk.Op) error {
-			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, blobSuffix) && writes.Add(1) <= 3 {
+			if op.Phase == disk.Inside && strings.HasSuffix(op.Name, storefile.BlobSuffix) && writes.Add(1) <= 3 {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -49,7 +50,7 @@ type noDescriptors struct {
 }
 
 func (f *noDescriptors) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
-	if strings.HasSuffix(name, blobSuffix) && f.failures.Add(-1) >= 0 {
+	if strings.HasSuffix(name, storefile.BlobSuffix) && f.failures.Add(-1) >= 0 {
 		return nil, syscall.EMFILE
 	}
 	return f.FS.Open(name, options...)
@@ -107,7 +108,7 @@ func TestRelocationNeverFillsTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := blobDisk{disk.Crashable(), 240 * blobRowBytes}
 		e := openBlobs(t, blobDisk{disk.Watch(fs, func(op disk.Op) error {
-			if op.Kind == "sync" && strings.HasSuffix(op.Name, blobSuffix) &&
+			if op.Kind == "sync" && strings.HasSuffix(op.Name, storefile.BlobSuffix) &&
 				must(fs.GetDiskUsage("data")).AvailBytes < defaultDiskFloor {
 				t.Errorf("%s takes from the reserve", op.Name)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // A seal is a table's changedRows, saved in the store. It lets copies of rows outlive the process without any cost for
@@ -284,7 +285,7 @@ func keeperNow(fs vfs.FS, dir string) (string, error) {
 
 // sealsWereKept reports whether the last process that opened a store kept its seals. Call it before Pebble opens.
 func sealsWereKept(fs vfs.FS, dir string) bool {
-	recorded, unread := readWhole(fs, fs.PathJoin(dir, sealKeeperFile))
+	recorded, unread := storefile.ReadWhole(fs, fs.PathJoin(dir, sealKeeperFile))
 	keeper, err := keeperNow(fs, dir)
 	return unread == nil && err == nil && string(recorded) == keeper
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -111,7 +112,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
 	}
 	manifest, synced := e.fs.witness.manifest()
-	name := manifestName(manifest)
+	name := storefile.ManifestName(manifest)
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
 	}
@@ -138,7 +139,7 @@ func (g *guardFS) inCheckpoint(name string) bool {
 // createInCheckpoint makes a file whose failure is none of the store's. Logs are left out: one that is copied while it is written looks damaged.
 func (g *guardFS) createInCheckpoint(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".log") {
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	return g.FS.Create(name, c)
 }

@@ -18,19 +18,20 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file checks copies of checkpoints, such as those in a backup, and salvages the sound rows of a damaged copy.
 
 // HasBlocks reports whether a file of a checkpoint is an SSTable or a blob file. No store changes such a file.
-func HasBlocks(name string) bool { return isDataFile(name) }
+func HasBlocks(name string) bool { return storefile.IsData(name) }
 
 // CheckBlocks verifies all checksums of an SSTable or a blob file. It reads the index at the file's end, and then the
 // blocks in ascending order.
 func CheckBlocks(ctx context.Context, name string, content io.ReaderAt, size int64) error {
 	f := &foreignFile{content: content, size: size}
-	if strings.HasSuffix(name, blobSuffix) {
+	if strings.HasSuffix(name, storefile.BlobSuffix) {
 		var r direct.BlobReader
 		_, err := r.Open(singleFileFS{file: f}, name)
 		for i := 0; err == nil && i < r.Blocks(); i++ {
@@ -51,7 +52,7 @@ func CheckBlocks(ctx context.Context, name string, content io.ReaderAt, size int
 
 // foreignFile is a read-only vfs.File whose content is in no file system.
 type foreignFile struct {
-	blackHole
+	storefile.BlackHole
 	content io.ReaderAt
 	size    int64
 }
@@ -95,8 +96,8 @@ func CheckMetadata(files map[string][]byte) error {
 	}
 	levels, err := db.SSTables() // fails if an SSTable is missing
 	for _, number := range allBlobs(slices.Concat(levels...)) {
-		if _, ok := files[blobName(number)]; !ok {
-			err = fmt.Errorf("%w: %s is missing", storeapi.ErrCorrupt, blobName(number))
+		if _, ok := files[storefile.BlobName(number)]; !ok {
+			err = fmt.Errorf("%w: %s is missing", storeapi.ErrCorrupt, storefile.BlobName(number))
 		}
 	}
 	return errors.Join(err, db.Close())
@@ -107,8 +108,8 @@ func metadataFS(files map[string][]byte) (vfs.FS, error) {
 	fs := vfs.NewMem()
 	for name, content := range files {
 		// Pebble would take a bad record for the manifest's end, and open an earlier state of the store.
-		if _, ok := manifestNumber(name); ok {
-			if end, _ := scanManifest(content); end < int64(len(content)) {
+		if _, ok := storefile.ManifestNumber(name); ok {
+			if end, _ := storefile.ScanManifest(content); end < int64(len(content)) {
 				return nil, fmt.Errorf("%w: %s has no valid record at byte %d", storeapi.ErrCorrupt, name, end)
 			}
 		}

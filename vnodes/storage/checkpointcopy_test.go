@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -23,7 +24,7 @@ func TestCopyWithADamagedBlobFile(t *testing.T) {
 	inspect := func(dir string) (files map[string][]byte, damaged []string) {
 		files = map[string][]byte{}
 		for _, name := range must(fs.List(dir)) {
-			content := must(readWhole(fs, dir+"/"+name))
+			content := must(storefile.ReadWhole(fs, dir+"/"+name))
 			if files[name] = nil; !HasBlocks(name) {
 				files[name] = content
 			} else if CheckBlocks(t.Context(), name, bytes.NewReader(content), int64(len(content))) != nil {
@@ -40,7 +41,7 @@ func TestCopyWithADamagedBlobFile(t *testing.T) {
 			t.Errorf("the lack of %s is not noticed", name)
 		}
 	}
-	blob := names[slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, blobSuffix) })]
+	blob := names[slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, storefile.BlobSuffix) })]
 	spoil(t, fs, "copy/"+blob, func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
 	if _, damaged := inspect("copy"); !slices.Equal(damaged, []string{blob}) {
 		t.Fatalf("damaged: %q", damaged)
@@ -67,9 +68,9 @@ func TestCheckpointKnowsWhatItLacks(t *testing.T) {
 		t.Errorf("lost: %v", got)
 	}
 	for _, name := range must(fs.List(e.dir)) {
-		if _, ok := manifestNumber(name); ok {
+		if _, ok := storefile.ManifestNumber(name); ok {
 			spoil(t, fs, e.dir+"/"+name, func(b []byte) []byte {
-				end, _ := scanManifest(b[:len(b)-1])
+				end, _ := storefile.ScanManifest(b[:len(b)-1])
 				return b[:end]
 			})
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // Trim reduces a copy of a checkpoint to some tables. A checkpoint has more: small tables share SSTables, the system
@@ -57,10 +58,10 @@ func (t *Trim) Run(ctx context.Context) (unchanged []string, manifest string, co
 		return t.rewrite(ctx, f, parts)
 	})
 	for _, number := range blobs {
-		unchanged = append(unchanged, blobName(number))
+		unchanged = append(unchanged, storefile.BlobName(number))
 	}
 	for name := range t.Metadata {
-		if _, isManifest := manifestNumber(name); !isManifest && !isDataFile(name) {
+		if _, isManifest := storefile.ManifestNumber(name); !isManifest && !storefile.IsData(name) {
 			unchanged = append(unchanged, name)
 		}
 	}

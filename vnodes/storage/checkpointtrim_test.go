@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -37,7 +38,7 @@ func trimmedCopy(t *testing.T, fs disk.FS, tables []row.StorageID) (opened []str
 	}
 	for _, name := range names {
 		if trim.Metadata[name] = nil; !HasBlocks(name) {
-			trim.Metadata[name], err = readWhole(fs, "whole/"+name)
+			trim.Metadata[name], err = storefile.ReadWhole(fs, "whole/"+name)
 			check(t, err)
 		}
 	}
@@ -92,12 +93,12 @@ func TestTrimmedCheckpointReadsAlikeAndHasNothingElse(t *testing.T) {
 	opened := trimmedCopy(t, fs, wanted)
 	names, err := fs.List("trimmed")
 	check(t, err)
-	if isBlob := func(name string) bool { return strings.HasSuffix(name, blobSuffix) }; !slices.ContainsFunc(names, isBlob) ||
+	if isBlob := func(name string) bool { return strings.HasSuffix(name, storefile.BlobSuffix) }; !slices.ContainsFunc(names, isBlob) ||
 		slices.ContainsFunc(opened, isBlob) {
 		t.Errorf("the copy has %q, and %q were opened", names, opened)
 	}
 	for _, name := range names {
-		content, err := readWhole(fs, "trimmed/"+name)
+		content, err := storefile.ReadWhole(fs, "trimmed/"+name)
 		check(t, err)
 		if slices.ContainsFunc(secrets, func(secret string) bool { return bytes.Contains(content, []byte(secret)) }) {
 			t.Errorf("%s has a key or a value of another table", name)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/sorter"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -102,7 +103,9 @@ func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
 	return e.verdict(err)
 }
 
-func (e *engineCore) blobPath(number uint64) string { return e.fs.PathJoin(e.dir, blobName(number)) }
+func (e *engineCore) blobPath(number uint64) string {
+	return e.fs.PathJoin(e.dir, storefile.BlobName(number))
+}
 
 // part is embedded in each struct that implements one feature of the engine. Such a struct has no *Engine: whatever it
 // needs beyond the core is an argument of its init.

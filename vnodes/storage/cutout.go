@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -81,7 +82,7 @@ func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut
 		cut = slices.DeleteFunc(cut, func(d Damage) bool {
 			split, failed := in.splitBy(possibleCuts([]Damage{d}))
 			err = errors.Join(err, failed)
-			own, _ := fileNumber(d.File) // two virtual SSTables may share a file
+			own, _ := storefile.Number(d.File) // two virtual SSTables may share a file
 			if !mustStay(d) && !slices.ContainsFunc(append(numbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
 				return false
 			}

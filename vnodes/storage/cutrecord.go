@@ -11,6 +11,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -116,7 +117,7 @@ func (in *Integrity) keepForSalvage(ctx context.Context, damage []Damage, spans 
 		return in.saveCut(c)
 	}
 	manifest, _ := in.fs.witness.manifest() // a checkpoint needs the manifest, and every file of the spans
-	in.suspects.add(manifestName(manifest), false)
+	in.suspects.add(storefile.ManifestName(manifest), false)
 	if link, ok := errors.AsType[*os.LinkError](err); ok {
 		in.suspects.add(link.Old, false)
 	}

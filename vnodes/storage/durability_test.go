@@ -27,6 +27,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -447,7 +448,7 @@ func TestFlippedLogStops(t *testing.T) {
 	check(t, err)
 	name := ""
 	for _, n := range names {
-		if _, ok := logNumber(n); ok {
+		if _, ok := storefile.LogNumber(n); ok {
 			name = max(name, n)
 		}
 	}

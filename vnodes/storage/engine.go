@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -182,7 +183,7 @@ func Open(o Options) (*Engine, error) {
 	e.pace.look = make(chan struct{}, 1)
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
 	core := &e.engineCore
-	e.copied.core, e.copied.writing = core, make(ioLock, 1)
+	e.copied.core, e.copied.writing = core, make(storefile.IOLock, 1)
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser.init(core)
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
@@ -453,7 +454,7 @@ func (e *engineCore) readError(op string, err error) error {
 // isCorruption reports whether stored data is damaged. Pebble marks every error of a compaction's merge as corruption,
 // also that it has no descriptor to open a blob file.
 func isCorruption(err error) bool {
-	return pebble.IsCorruptionError(err) && !isNoFile(err) || errors.Is(err, row.ErrCorrupt)
+	return pebble.IsCorruptionError(err) && !storefile.IsNoFile(err) || errors.Is(err, row.ErrCorrupt)
 }
 
 // corruptPath names the file a corruption error is about, as far as it is known.

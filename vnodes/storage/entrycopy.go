@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -42,7 +43,7 @@ type entryCopy struct {
 	core   *engineCore
 	ranges atomic.Pointer[[]pebble.KeyRange] // the copied keys; nil: there is no copy
 
-	writing  ioLock // guards the fields below
+	writing  storefile.IOLock // guards the fields below
 	file     vfs.File
 	records  *record.Writer
 	sequence int64
@@ -63,8 +64,8 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 		ranges = append(ranges, entriesWith(keys.SpaceSystem, prefix))
 	}
 	c := &in.copied
-	c.writing.lock()
-	defer c.writing.unlock()
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	same := func(a, b pebble.KeyRange) bool { return bytes.Equal(a.Start, b.Start) }
 	if was := c.ranges.Load(); was != nil && slices.EqualFunc(*was, ranges, same) {
 		return nil
@@ -231,8 +232,8 @@ func (c *entryCopy) update(keys [][]byte) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	c.writing.lock()
-	defer c.writing.unlock()
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	if c.file == nil { // the first begin has failed meanwhile
 		return nil
 	}

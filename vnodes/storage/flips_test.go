@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -33,7 +34,7 @@ func damageable(t *testing.T) (*disk.MemFS, []string) {
 // log that was cut, since it looks like one that was never longer.
 func damage(content []byte, name string, newest uint64, rng *rand.Rand) (damaged []byte, what string) {
 	limit := len(content)
-	number, log := logNumber(name)
+	number, log := storefile.LogNumber(name)
 	if log && number == newest {
 		limit = int(furthestWitness(content, number))
 	}
@@ -77,7 +78,7 @@ func TestFlips(t *testing.T) {
 	slices.Sort(names)
 	var newest uint64
 	for _, n := range names {
-		if number, ok := logNumber(n); ok {
+		if number, ok := storefile.LogNumber(n); ok {
 			newest = max(newest, number)
 		}
 	}

@@ -3,19 +3,17 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -73,15 +71,15 @@ func (g *guardFS) file(name string, open func() (vfs.File, error)) (f vfs.File, 
 		return nil, err
 	}
 	if f == nil { // it could not be made, and Pebble must not know
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	w := &guardFile{File: f, g: g, name: name, vital: vital(g.FS, name)}
-	if number, ok := logNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.LogNumber(g.FS.PathBase(name)); ok {
 		w.log, w.state = true, &logState{number: number, log: w}
 		w.ahead.begin(f)
 		g.e.log.Store(w.state)
 	}
-	if number, ok := manifestNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.ManifestNumber(g.FS.PathBase(name)); ok {
 		w.state = &logState{number: number}
 	}
 	return w, nil
@@ -96,8 +94,8 @@ func (g *guardFS) change(op, name string, do func() error) error {
 	if err == nil || !vital(g.FS, name) || !g.opened.Load() {
 		return err
 	}
-	for try := 0; (isNoSpace(err) || isNoFile(err)) && try < noSpaceTries; try++ {
-		if isNoSpace(err) {
+	for try := 0; (storefile.IsNoSpace(err) || storefile.IsNoFile(err)) && try < noSpaceTries; try++ {
+		if storefile.IsNoSpace(err) {
 			g.e.space.ranOut()
 			g.e.reportNoSpace(err)
 		} else if try == 0 {
@@ -112,15 +110,6 @@ func (g *guardFS) change(op, name string, do func() error) error {
 	return nil
 }
 
-func isNoSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
-// isNoFile reports whether the process, or the machine, has too many files open.
-func isNoFile(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
-}
-
 // Create implements vfs.FS.
 func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if g.inCheckpoint(name) {
@@ -133,7 +122,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return g.createWithCopy(name, c)
 	}
 	create := func() (vfs.File, error) { return g.FS.Create(name, c) }
-	if !isDataFile(name) {
+	if !storefile.IsData(name) {
 		return g.file(name, create)
 	}
 	if err := newTable.Hit(); err != nil {
@@ -151,7 +140,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if c == "pebble-compaction" {
 		f = compactionOutput{File: f, owner: &g.e.compactor}
 	}
-	return g.e.schedule(&tableFile{File: g.e.blobs.failures.watch(name, f)}, c), nil
+	return g.e.schedule(storefile.BufferTable(g.e.blobs.failures.Watch(name, f)), c), nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:
@@ -166,7 +155,7 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 		return nil, err
 	}
 	if dir == nil {
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	defer dir.Close()
 	if err := dir.Sync(); err != nil {
@@ -266,11 +255,11 @@ func (f *guardFile) Write(p []byte) (n int, err error) {
 		var wrote int
 		wrote, err = f.write(p[n:])
 		n += wrote
-		if err == nil || (isNoSpace(err) && !f.vital) {
+		if err == nil || (storefile.IsNoSpace(err) && !f.vital) {
 			f.whole.Store(f.written.Load())
 			return n, err
 		}
-		if isNoSpace(err) && try < noSpaceTries {
+		if storefile.IsNoSpace(err) && try < noSpaceTries {
 			f.g.e.space.ranOut()
 			f.g.e.reportNoSpace(err)
 			time.Sleep(noSpaceWait)
@@ -393,30 +382,6 @@ func (f *guardFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// blackHole is a file of a frozen file system, and what is known of it: Pebble panics when it can't stat a log that it uses again.
-type blackHole struct{}
-
-func (blackHole) Name() string           { return "" }
-func (blackHole) Size() int64            { return 0 }
-func (blackHole) Mode() os.FileMode      { return 0 }
-func (blackHole) ModTime() time.Time     { return time.Time{} }
-func (blackHole) IsDir() bool            { return false }
-func (blackHole) Sys() any               { return nil }
-func (blackHole) DeviceID() vfs.DeviceID { return vfs.DeviceID{} }
-
-func (blackHole) Close() error                            { return nil }
-func (blackHole) Read([]byte) (int, error)                { return 0, io.EOF }
-func (blackHole) ReadAt([]byte, int64) (int, error)       { return 0, io.EOF }
-func (blackHole) Write(p []byte) (int, error)             { return len(p), nil }
-func (blackHole) WriteAt(p []byte, _ int64) (int, error)  { return len(p), nil }
-func (blackHole) Preallocate(int64, int64) error          { return nil }
-func (blackHole) Stat() (vfs.FileInfo, error)             { return blackHole{}, nil }
-func (blackHole) Sync() error                             { return nil }
-func (blackHole) SyncTo(int64) (fullSync bool, err error) { return false, nil }
-func (blackHole) SyncData() error                         { return nil }
-func (blackHole) Prefetch(int64, int64) error             { return nil }
-func (blackHole) Fd() uintptr                             { return vfs.InvalidFd }
-
 // Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
 func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	if number, ok := g.blobNumber(name); ok && len(options) > 0 {
@@ -425,7 +390,7 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 	f, err := g.FS.Open(name, options...)
 	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's
 		f = g.e.suspectOnError(name, f)
-	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, storeapi.ErrCorrupt) { // its encryption header
+	} else if len(options) > 0 && storefile.IsData(name) && errors.Is(err, storeapi.ErrCorrupt) { // its encryption header
 		err = g.e.metDamage(name, err)
 	}
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -404,7 +405,7 @@ func TestAScrubVerifiesTheManifest(t *testing.T) {
 	fs := disk.Crashable()
 	e := layered(t, fs)
 	number, _ := e.fs.witness.manifest()
-	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, manifestName(number)), 0.5))
+	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, storefile.ManifestName(number)), 0.5))
 	scrubbed(t, e)
 	if damage := must(e.Integrity.Examine(t.Context())); len(damage) != 1 || !damage[0].System {
 		t.Error(damage)

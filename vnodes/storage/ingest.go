@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -314,7 +315,7 @@ func (f *stagedFiles) commit(ctx context.Context) error {
 // applyStaged writes the rows of the staged files.
 func (in *Ingest) applyStaged() error {
 	for _, path := range in.staged {
-		table, err := readWhole(in.e.fs, path)
+		table, err := storefile.ReadWhole(in.e.fs, path)
 		if err == nil {
 			err = in.applyTable(table)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -91,7 +92,7 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 // followsFirstMarker reports whether a file proves that the directory has had a durable manifest marker.
 func followsFirstMarker(name string) bool {
 	_, logOrManifest := subjectOf(name)
-	return logOrManifest && name != manifestName(1) || isDataFile(name) || name == witnessFile || name == sealKeeperFile ||
+	return logOrManifest && name != storefile.ManifestName(1) || storefile.IsData(name) || name == witnessFile || name == sealKeeperFile ||
 		strings.HasPrefix(name, "marker.") || strings.HasPrefix(name, "OPTIONS-")
 }
 
@@ -123,7 +124,7 @@ func (in *inspection) corrupt(name, format string, args ...any) error {
 // read returns a file's content. The error is ErrCorrupt if the file is missing, or a sector or its encryption header
 // is damaged.
 func (in *inspection) read(name string) ([]byte, error) {
-	b, err := readWhole(in.fs, in.path(name))
+	b, err := storefile.ReadWhole(in.fs, in.path(name))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, in.corrupt(name, "is missing")
 	}
@@ -164,7 +165,7 @@ func (in *inspection) checkFormat() error {
 // checkManifest finds the current manifest, and checks that it has all that was synced. exact is false for a witness
 // file of release 0.6, which may name a manifest that never became the current one.
 func (in *inspection) checkManifest(exact bool) error {
-	marked, _ := manifestNumber(in.fs.PathBase(in.desc.ManifestFilename)) // 0 without a marker
+	marked, _ := storefile.ManifestNumber(in.fs.PathBase(in.desc.ManifestFilename)) // 0 without a marker
 	number := marked
 	if exact {
 		number = max(marked, in.values.newestManifest())
@@ -172,7 +173,7 @@ func (in *inspection) checkManifest(exact bool) error {
 	if number == 0 || number != marked && number < in.newest(manifestMagic) {
 		return in.corrupt("marker."+manifestMarker+".*", "is missing or outdated, so the current manifest is unknown")
 	}
-	current, name := subject{manifestMagic, number}, manifestName(number)
+	current, name := subject{manifestMagic, number}, storefile.ManifestName(number)
 	if number != marked {
 		in.fixMarker(manifestMarker, name)
 	}
@@ -202,7 +203,7 @@ func (in *inspection) readManifest(name string, synced int64) (_ int64, err erro
 		synced = max(synced, int64(len(in.manifest)))
 	}
 	var end int64
-	if end, in.firstLog = scanManifest(in.manifest); end < synced || end == 0 {
+	if end, in.firstLog = storefile.ScanManifest(in.manifest); end < synced || end == 0 {
 		return synced, in.endsEarly(name, end, synced)
 	}
 	return synced, nil
@@ -256,7 +257,7 @@ func (in *inspection) checkLog(name string, s subject) (synced int64, _ error) {
 
 // rescueLog replaces a damaged WAL by its sound records.
 func (in *inspection) rescueLog(name string, s subject, synced int64, why error) error {
-	b, err := readSectors(in.fs, in.path(name))
+	b, err := storefile.ReadSectors(in.fs, in.path(name))
 	if err != nil {
 		return fmt.Errorf("storage: read %s: %w", in.path(name), err)
 	}
@@ -271,7 +272,7 @@ func (in *inspection) checkFormatMarker() error {
 	switch version := int64(in.desc.FormatMajorVersion); {
 	case version < in.values[s]:
 		in.fixMarker(formatMarker, pebble.FormatMajorVersion(in.values[s]).String())
-	case version == 0 && (in.desc.OptionsFilename != "" || slices.ContainsFunc(in.names, isDataFile)):
+	case version == 0 && (in.desc.OptionsFilename != "" || slices.ContainsFunc(in.names, storefile.IsData)):
 		return in.corrupt("marker."+formatMarker+".*", "is missing")
 	default:
 		in.values[s] = version

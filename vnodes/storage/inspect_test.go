@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -87,9 +88,9 @@ func TestACommitCostsOneSyncAndTheWitnessFileIsBounded(t *testing.T) {
 		syncs.Add(int64(b2i(op.Kind == "sync" && op.Phase == disk.Before && strings.Contains(op.Name, witnessFile))))
 		return nil
 	}))
-	e.fs.witness.writing.lock()
+	e.fs.witness.writing.Lock()
 	e.fs.witness.records = maxWitnessRecords - 50
-	e.fs.witness.writing.unlock()
+	e.fs.witness.writing.Unlock()
 	syncs.Store(0)
 	for i := range 100 {
 		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
@@ -160,7 +161,7 @@ func TestARaisedFormatIsRestored(t *testing.T) {
 func TestAFirstStartThatCannotCreateItsManifestLeavesANewStore(t *testing.T) {
 	fs := disk.Crashable()
 	full := disk.Watch(fs, func(op disk.Op) error {
-		if op.Kind == "create" && fs.PathBase(op.Name) == manifestName(1) {
+		if op.Kind == "create" && fs.PathBase(op.Name) == storefile.ManifestName(1) {
 			return syscall.ENOSPC
 		}
 		return nil

@@ -1,6 +1,10 @@
 package storage
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+)
 
 // A sync of a file that has grown since the last one, or of blocks that were never written, has to change the file system's metadata too (on ext4 sizes, extents and, if
 // there is one, its journal), for each sync of the log. Pebble's logs grow until they are used again, which the first few of a store, and of each start, are not. So a log
@@ -55,7 +59,7 @@ func (e *Engine) removeLogs() error {
 		return err
 	}
 	for _, name := range names {
-		if _, ok := logNumber(name); ok {
+		if _, ok := storefile.LogNumber(name); ok {
 			if err := e.fs.Remove(e.fs.PathJoin(e.dir, name)); err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -52,7 +53,7 @@ func newestLog(t *testing.T, dir string) (name string, b []byte, number uint64) 
 	entries, err := os.ReadDir(dir)
 	check(t, err)
 	for _, entry := range entries {
-		if n, ok := logNumber(entry.Name()); ok && n >= number {
+		if n, ok := storefile.LogNumber(entry.Name()); ok && n >= number {
 			name, number = entry.Name(), n
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -21,7 +22,7 @@ func TestLogsTakeTheirRoom(t *testing.T) {
 		entries, err := os.ReadDir(dir)
 		check(t, err)
 		for _, entry := range entries {
-			if _, ok := logNumber(entry.Name()); ok {
+			if _, ok := storefile.LogNumber(entry.Name()); ok {
 				info, err := entry.Info()
 				check(t, err)
 				logs++

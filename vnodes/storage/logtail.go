@@ -4,13 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
-	"io"
-	"strconv"
-	"strings"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // A log that ends in bytes that are no record was torn by the crash, or corrupted where it had been synced: then what
@@ -68,16 +64,6 @@ func (s *syncer) witnessSync() {
 	}
 }
 
-// logNumber reads a log's number from its name.
-func logNumber(name string) (number uint64, ok bool) {
-	digits, ok := strings.CutSuffix(name, ".log")
-	if !ok {
-		return 0, false
-	}
-	number, err := strconv.ParseUint(digits, 10, 64)
-	return number, err == nil
-}
-
 // logEnd is recordsEnd, but includes the trailer of a closed log: an empty chunk with the next log's number.
 func logEnd(b []byte, number uint32) int {
 	end := recordsEnd(b, number)
@@ -86,25 +72,6 @@ func logEnd(b []byte, number uint32) int {
 		end += len(trailer)
 	}
 	return end
-}
-
-// readWhole reads a file, a log of at most a few memtables.
-func readWhole(fs vfs.FS, path string) ([]byte, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // only read
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, info.Size())
-	n, err := io.ReadFull(f, b)
-	if err == io.ErrUnexpectedEOF || err == io.EOF {
-		err = nil
-	}
-	return b[:n], err
 }
 
 // recordsEnd gives the offset of the first bytes that are no chunk of the log, as Pebble's reader finds it; the length

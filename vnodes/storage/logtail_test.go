@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // logOf gives the newest log that a few writes leave, and its number.
@@ -21,7 +22,7 @@ func logOf(tb testing.TB) (b []byte, number uint64) {
 	names, err := clone.List("data")
 	check(tb, err)
 	for _, name := range names {
-		if n, ok := logNumber(name); ok && n > number {
+		if n, ok := storefile.LogNumber(name); ok && n > number {
 			number, b = n, readFile(tb, clone, "data/"+name)
 		}
 	}

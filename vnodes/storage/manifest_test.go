@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -104,7 +105,7 @@ func TestManifestsDoNotGrowWithAge(t *testing.T) {
 	check(t, err)
 	size := 0
 	for _, name := range names {
-		if _, isManifest := manifestNumber(name); isManifest || isManifestCopy(name) {
+		if _, isManifest := storefile.ManifestNumber(name); isManifest || isManifestCopy(name) {
 			size += len(readFile(t, fs, "data/"+name))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // The SSTables don't show their levels, the bounds of virtual SSTables or the sequence numbers of ingested ones, so a
@@ -23,7 +23,7 @@ func isManifestCopy(name string) bool { return strings.HasPrefix(name, manifestC
 
 // manifestCopy returns the path of a file's copy, or "" if the file has none.
 func (g *guardFS) manifestCopy(path string) string {
-	number, ok := manifestNumber(g.PathBase(path))
+	number, ok := storefile.ManifestNumber(g.PathBase(path))
 	if !ok || !g.copyManifest || g.inCheckpoint(path) {
 		return ""
 	}
@@ -70,7 +70,7 @@ func (in *inspection) refreshManifestCopy() error {
 	}
 	current := manifestCopyName(in.values.newestManifest())
 	if b, err := in.read(current); err != nil || !bytes.Equal(b, in.manifest) {
-		if err := writeWhole(in.FS, in.path(current), in.manifest); err != nil {
+		if err := storefile.WriteWhole(in.FS, in.path(current), in.manifest); err != nil {
 			return err
 		}
 	}
@@ -80,20 +80,4 @@ func (in *inspection) refreshManifestCopy() error {
 		}
 	}
 	return nil
-}
-
-// writeWhole writes a file atomically and durably. Other hard links keep the old content.
-func writeWhole(fs vfs.FS, path string, content []byte) error {
-	f, err := fs.Create(path+".tmp", vfs.WriteCategoryUnspecified)
-	if err == nil {
-		_, err = f.Write(bytes.Clone(content))
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	if err == nil {
-		err = fs.Rename(path+".tmp", path)
-	}
-	if err != nil {
-		return fmt.Errorf("storage: write %s: %w", path, err)
-	}
-	return disk.SyncDir(fs, fs.PathDir(path))
 }

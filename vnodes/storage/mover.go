@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -118,7 +119,7 @@ func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string
 			if _, listed := sizes[number]; listed { // many SSTables refer to it
 				continue
 			}
-			f := storedFile{name: blobName(number)}
+			f := storedFile{name: storefile.BlobName(number)}
 			if f.at = located[f.name]; f.at == "" {
 				continue
 			}

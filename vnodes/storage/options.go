@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -206,7 +207,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				e.suspects.retryDue.Store(!direct.Enabled())
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", storeapi.ErrCorrupt, corruptPath(err, e.dir), err))
-			case isNoSpace(err):
+			case storefile.IsNoSpace(err):
 				e.placement.ranOut.Store(time.Now().UnixNano())
 				e.space.ranOut()
 				if !e.fs.opened.Load() { // Pebble opens only once it has flushed the log

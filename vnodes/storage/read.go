@@ -119,7 +119,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec,
 	return nil, e.readError(fmt.Sprintf("read storage id %d", spec.Storage), err)
 }
 
-// readWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
+// storefile.ReadWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
 func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))

@@ -15,13 +15,16 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file reads SSTables that may be damaged, and replaces them by what is readable.
 
 // isInaccessible reports whether a file could not be opened for a reason that says nothing about its content.
-func isInaccessible(err error) bool { return isNoFile(err) || errors.Is(err, os.ErrPermission) }
+func isInaccessible(err error) bool {
+	return storefile.IsNoFile(err) || errors.Is(err, os.ErrPermission)
+}
 
 // eachReadable visits the entries of all sound blocks of an SSTable's file, in key order.
 func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(direct.Entry)) (direct.Remains, error) {

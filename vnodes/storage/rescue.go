@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -199,7 +200,7 @@ func (r *rescue) path() string { return r.fs.PathJoin(r.dir, rescueFile) }
 
 // load continues an interrupted rescue.
 func (r *rescue) load() error {
-	b, err := readWhole(r.fs, r.path())
+	b, err := storefile.ReadWhole(r.fs, r.path())
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil && !errors.Is(err, storeapi.ErrCorrupt):
@@ -215,7 +216,7 @@ func (r *rescue) save() error {
 	if err != nil {
 		return err
 	}
-	return writeWhole(r.fs, r.path(), b)
+	return storefile.WriteWhole(r.fs, r.path(), b)
 }
 
 func (r *rescue) has(path string) bool {
@@ -240,7 +241,7 @@ func (r *rescue) replace(path string, content []byte, why error, lost []lostKeys
 	if err := r.note(path, why, lost); err != nil {
 		return err
 	}
-	return writeWhole(r.fs, path, content)
+	return storefile.WriteWhole(r.fs, path, content)
 }
 
 // replaceSSTables is step 2.

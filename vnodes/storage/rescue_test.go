@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -40,7 +41,7 @@ func newKilledStore(t *testing.T) killedStore {
 	}
 	check(t, e.PutSystem(storeapi.Pair{Key: "schema/2", Value: []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
 	manifest, _ := e.fs.witness.manifest()
-	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, manifestName(manifest))}
+	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, storefile.ManifestName(manifest))}
 	for _, f := range must(e.files()) {
 		if keys.TableOf(f.Smallest.UserKey) == 0 {
 			s.entries = e.pathOf(&f)
@@ -74,7 +75,7 @@ func (s killedStore) want(t *testing.T, rows string, minVotes int) {
 func (s killedStore) contents() map[string]string {
 	all := map[string]string{}
 	for _, name := range must(s.FS.List(s.Dir)) {
-		all[name] = string(must(readWhole(s.FS, s.FS.PathJoin(s.Dir, name))))
+		all[name] = string(must(storefile.ReadWhole(s.FS, s.FS.PathJoin(s.Dir, name))))
 	}
 	return all
 }
@@ -124,7 +125,7 @@ func TestRescueLosesOnlyWhatIsDamaged(t *testing.T) {
 			must(Rescue(t.Context(), s.Options, RescueOptions{KeepIn: "kept", Finish: look}))
 			s.want(t, c.rows, c.votes)
 			base := s.FS.PathBase(c.file)
-			if kept, _ := readWhole(s.FS, s.FS.PathJoin(s.FS.PathDir(s.Dir), "kept", base)); string(kept) != before[base] {
+			if kept, _ := storefile.ReadWhole(s.FS, s.FS.PathJoin(s.FS.PathDir(s.Dir), "kept", base)); string(kept) != before[base] {
 				t.Error("the damaged file was not kept")
 			}
 		})

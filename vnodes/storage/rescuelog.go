@@ -3,21 +3,15 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
-	"io"
 	"maps"
 	"math/bits"
-	"os"
 	"slices"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // This file separates the sound records of a WAL from the damaged ones. A record is one batch, in one or more chunks.
@@ -31,8 +25,7 @@ const (
 )
 
 const (
-	crcMask     = 0xa282ead8 // Pebble rotates a checksum, and adds this
-	sectorBytes = 4 << 10
+	crcMask = 0xa282ead8 // Pebble rotates a checksum, and adds this
 	// maxLostKeys bounds the keys of one table that are named for a damaged file. More become one range.
 	maxLostKeys = 64
 )
@@ -210,27 +203,4 @@ func appendLogRecord(log []byte, number uint32, batch []byte) []byte {
 		binary.LittleEndian.PutUint32(log[start:], bits.RotateLeft32(crc32.Checksum(log[start+6:], castagnoli), -15)+crcMask)
 	}
 	return log
-}
-
-// readSectors is readWhole with zeros for unreadable sectors. A file that is missing or can't be decrypted is empty.
-func readSectors(fs vfs.FS, path string) ([]byte, error) {
-	f, err := fs.Open(path)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, storeapi.ErrCorrupt) || errors.Is(err, syscall.EIO) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, info.Size())
-	for at := 0; at < len(b); at += sectorBytes {
-		_, err := f.ReadAt(b[at:min(at+sectorBytes, len(b))], int64(at))
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.EIO) {
-			return nil, err
-		}
-	}
-	return b, nil
 }

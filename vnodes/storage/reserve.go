@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -124,7 +125,7 @@ func (c *compactor) compactPieces(ctx context.Context, lower, upper []byte) erro
 	bounds, err := c.pieces(lower, upper)
 	abandoned := 0
 	for i := 1; i < len(bounds) && err == nil && abandoned < maxAbandoned; i++ {
-		if err = c.compactPiece(ctx, bounds[i-1], bounds[i]); isNoSpace(err) {
+		if err = c.compactPiece(ctx, bounds[i-1], bounds[i]); storefile.IsNoSpace(err) {
 			abandoned, err = abandoned+1, nil
 		}
 	}

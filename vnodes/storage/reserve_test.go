@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -52,14 +53,14 @@ func (d *tightDisk) set(free int64, linked bool) {
 
 func (d *tightDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := d.FS.Create(name, c)
-	if err == nil && isDataFile(name) {
+	if err == nil && storefile.IsData(name) {
 		f = tightFile{f, d}
 	}
 	return f, err
 }
 
 func (d *tightDisk) Remove(name string) error {
-	if info, err := d.Stat(name); err == nil && isDataFile(name) {
+	if info, err := d.Stat(name); err == nil && storefile.IsData(name) {
 		d.add(info.Size())
 	}
 	return d.FS.Remove(name)
@@ -128,7 +129,7 @@ func TestCompactionLeavesRoomForTheLog(t *testing.T) {
 		if err := e.CompactTable(t.Context(), testTable); !errors.Is(err, storeapi.ErrDiskFull) {
 			t.Errorf("got %v, want ErrDiskFull", err)
 		}
-		if free, least := fs.add(0); least < tightFloor/4-tableWriteBytes || free < tightFloor*7/8 {
+		if free, least := fs.add(0); least < tightFloor/4-storefile.TableWriteBytes || free < tightFloor*7/8 {
 			t.Errorf("%d bytes are free, and %d were", free, least)
 		}
 		if n := stored(t, e, testTable); n != tightRows {

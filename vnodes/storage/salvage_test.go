@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -306,7 +307,7 @@ func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 	kept := func() (size int64) {
 		for _, name := range must(fs.List("snapshots/" + SalvagePrefix + "1")) {
-			if isDataFile(name) {
+			if storefile.IsData(name) {
 				size += must(fs.Stat("snapshots/" + SalvagePrefix + "1/" + name)).Size()
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 const (
@@ -143,10 +144,10 @@ func (f *scheduledFile) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		f.checkpoint()
 		var wrote int
-		room := tableWriteBytes - int(f.size%tableWriteBytes)
+		room := storefile.TableWriteBytes - int(f.size%storefile.TableWriteBytes)
 		wrote, err = f.File.Write(p[n:min(n+room, len(p))])
 		n, f.size = n+wrote, f.size+int64(wrote)
-		if err == nil && wrote == room && f.announce(tableWriteBytes) && f.flow.Scheduler().SyncsAwaited() {
+		if err == nil && wrote == room && f.announce(storefile.TableWriteBytes) && f.flow.Scheduler().SyncsAwaited() {
 			_, err = f.syncTo(f.size)
 		}
 	}
@@ -213,7 +214,7 @@ func (f *scheduledFile) SyncData() (err error) {
 func (f *scheduledFile) Close() error {
 	f.lock()
 	defer f.unlock()
-	f.announce(int(f.size % tableWriteBytes))
+	f.announce(int(f.size % storefile.TableWriteBytes))
 	f.task.End()
 	f.sliced, f.charged = false, time.Now()
 	f.flow.Scheduler().SetUrgency(f.job, 0) // the next write of any file sets it again
@@ -225,7 +226,7 @@ func writeInPieces(ctx context.Context, f vfs.File, p []byte) (err error) {
 	task := sched.Begin(ctx)
 	defer task.End()
 	for n := 0; n < len(p) && err == nil; {
-		piece := p[n:min(n+tableWriteBytes, len(p))]
+		piece := p[n:min(n+storefile.TableWriteBytes, len(p))]
 		n += len(piece)
 		task.Disk(len(piece))
 		task.Checkpoint()

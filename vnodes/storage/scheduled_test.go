@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -62,7 +63,7 @@ func TestFlushesAndCompactionsWaitUnlessOverdue(t *testing.T) {
 			var all []bool
 			for _, category := range []vfs.DiskWriteCategory{"pebble-memtable-flush", "pebble-compaction", "pebble-wal"} {
 				s.Served()
-				began, f := time.Now(), e.schedule(blackHole{}, category)
+				began, f := time.Now(), e.schedule(storefile.BlackHole{}, category)
 				must(f.Write([]byte("block")))
 				check(t, f.Close())
 				all = append(all, time.Since(began) > 0)

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // Damage is a file that doesn't hold what was written to it.
@@ -175,9 +176,9 @@ func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
 // scrubManifest returns nil if a manifest has all that was synced, or was replaced meanwhile. Only the next start would
 // read it otherwise.
 func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
-	path := in.fs.PathJoin(in.dir, manifestName(number))
-	b, err := readWhole(in.fs, path)
-	if end, _ := scanManifest(b); err == nil && end < synced {
+	path := in.fs.PathJoin(in.dir, storefile.ManifestName(number))
+	b, err := storefile.ReadWhole(in.fs, path)
+	if end, _ := storefile.ScanManifest(b); err == nil && end < synced {
 		err = fmt.Errorf("it has no valid record at byte %d, yet %d bytes were synced", end, synced)
 	}
 	if current, _ := in.fs.witness.manifest(); err == nil || current != number {

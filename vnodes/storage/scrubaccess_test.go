@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // closedFiles fails to open the files with a suffix, once closed is set.
@@ -28,7 +29,7 @@ func (f *closedFiles) Open(name string, options ...vfs.OpenOption) (vfs.File, er
 }
 
 func TestScrubDoesNotCallAnInaccessibleFileDamaged(t *testing.T) {
-	for _, suffix := range []string{blobSuffix, ".sst"} {
+	for _, suffix := range []string{storefile.BlobSuffix, ".sst"} {
 		for _, why := range []error{syscall.EMFILE, syscall.EACCES} {
 			fs := &closedFiles{FS: disk.Crashable(), suffix: suffix, err: why}
 			e := openBlobs(t, fs)

@@ -7,10 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -40,19 +38,9 @@ type suspects struct {
 	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
 }
 
-// fileNumber returns the number of an SSTable, a blob file or a manifest. No two files of a store have the same.
-func fileNumber(path string) (number uint64, ok bool) {
-	if number, ok := manifestNumber(filepath.Base(path)); ok {
-		return number, true
-	}
-	digits, _, _ := strings.Cut(filepath.Base(path), ".")
-	number, err := strconv.ParseUint(digits, 10, 64)
-	return number, err == nil && isDataFile(path)
-}
-
 // add reports whether it has changed anything.
 func (s *suspects) add(path string, met bool) bool {
-	number, ok := fileNumber(path)
+	number, ok := storefile.Number(path)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wasMet, known := s.files[number]
@@ -184,7 +172,7 @@ func (e *engineCore) systemError(op string, key []byte, err error) error {
 // suspectOnError wraps a data file that Pebble reads. Pebble reports a wrong checksum, but neither an unreadable sector
 // nor a file that has become shorter.
 func (e *engineCore) suspectOnError(path string, f vfs.File) vfs.File {
-	if !e.suspects.heal || !isDataFile(path) {
+	if !e.suspects.heal || !storefile.IsData(path) {
 		return f
 	}
 	return &suspectedFile{File: blockChecker{f}, core: e, path: path}
@@ -236,7 +224,7 @@ func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
 		}
 	}
 	for i := range damage {
-		number, _ := fileNumber(damage[i].File)
+		number, _ := storefile.Number(damage[i].File)
 		damage[i].Met = suspected[number]
 	}
 	return damage, nil
@@ -245,7 +233,7 @@ func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
 // isAmong reports whether a file is one of the damaged ones.
 func isAmong(number uint64, damage []Damage) bool {
 	return slices.ContainsFunc(damage, func(d Damage) bool {
-		damaged, ok := fileNumber(d.File)
+		damaged, ok := storefile.Number(d.File)
 		return ok && damaged == number
 	})
 }

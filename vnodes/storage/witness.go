@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // Pebble takes a manifest or a WAL that ends early for one that a crash tore, ignores a missing WAL, and takes a
@@ -46,10 +47,10 @@ type subject struct {
 
 // subjectOf returns the subject that stands for a WAL or a manifest.
 func subjectOf(base string) (_ subject, ok bool) {
-	if number, ok := logNumber(base); ok {
+	if number, ok := storefile.LogNumber(base); ok {
 		return subject{logMagic, number}, true
 	}
-	number, ok := manifestNumber(base)
+	number, ok := storefile.ManifestNumber(base)
 	return subject{manifestMagic, number}, ok
 }
 
@@ -112,8 +113,8 @@ func decodeWitnessFile(b []byte) witnessed {
 type witness struct {
 	fs *guardFS
 
-	syncing ioLock // taken before writing; commits go on while only this lock is held
-	writing ioLock // guards the fields below
+	syncing storefile.IOLock // taken before writing; commits go on while only this lock is held
+	writing storefile.IOLock // guards the fields below
 
 	file     vfs.File  // nil: nothing was written since the start; replaced under both locks
 	records  int       // in file
@@ -123,21 +124,15 @@ type witness struct {
 	buf      [witnessBytes]byte
 }
 
-// ioLock is a mutex that is held during I/O. Unlike a sync.Mutex, it lets the clock of a simulation advance.
-type ioLock chan struct{}
-
-func (l ioLock) lock()   { l <- struct{}{} }
-func (l ioLock) unlock() { <-l }
-
 func newWitness(fs *guardFS) *witness {
-	return &witness{fs: fs, syncing: make(ioLock, 1), writing: make(ioLock, 1)}
+	return &witness{fs: fs, syncing: make(storefile.IOLock, 1), writing: make(storefile.IOLock, 1)}
 }
 
 // record appends a record, without a sync.
 func (w *witness) record(s subject, value int64) {
-	w.writing.lock()
+	w.writing.Lock()
 	if value <= w.values[s] {
-		w.writing.unlock()
+		w.writing.Unlock()
 		return
 	}
 	w.values[s] = value
@@ -148,7 +143,7 @@ func (w *witness) record(s subject, value int64) {
 		_, err := w.file.Write(appendWitness(w.buf[:0], s, value))
 		w.failOn(err)
 	}
-	w.writing.unlock()
+	w.writing.Unlock()
 	if !fits {
 		w.rewrite()
 	}
@@ -157,12 +152,12 @@ func (w *witness) record(s subject, value int64) {
 // recordManifest records the synced length of a manifest. A new manifest has to wait for its marker.
 func (w *witness) recordManifest(number uint64, synced int64) {
 	s := subject{manifestMagic, number}
-	w.writing.lock()
+	w.writing.Lock()
 	_, marked := w.values[s]
 	if !marked {
 		w.unmarked = synced
 	}
-	w.writing.unlock()
+	w.writing.Unlock()
 	if marked {
 		w.record(s, synced)
 	}
@@ -170,8 +165,8 @@ func (w *witness) recordManifest(number uint64, synced int64) {
 
 // manifest returns the number and the synced length of the current manifest.
 func (w *witness) manifest() (number uint64, synced int64) {
-	w.writing.lock()
-	defer w.writing.unlock()
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	number = w.values.newestManifest()
 	return number, w.values[subject{manifestMagic, number}]
 }
@@ -182,10 +177,10 @@ func (w *witness) recordMarker(base string) {
 		return
 	}
 	value := base[strings.LastIndexByte(base, '.')+1:]
-	if number, ok := manifestNumber(value); ok {
-		w.writing.lock()
+	if number, ok := storefile.ManifestNumber(value); ok {
+		w.writing.Lock()
 		synced := w.unmarked
-		w.writing.unlock()
+		w.writing.Unlock()
 		w.record(subject{manifestMagic, number}, synced)
 	} else if version, err := strconv.ParseInt(value, 10, 64); err == nil {
 		w.record(subject{magic: pebbleMagic}, version)
@@ -203,15 +198,15 @@ func (w *witness) recordFormat(version int) {
 
 // sync makes all records durable, except perhaps those of WALs.
 func (w *witness) sync() {
-	w.syncing.lock()
-	defer w.syncing.unlock()
-	w.writing.lock()
+	w.syncing.Lock()
+	defer w.syncing.Unlock()
+	w.writing.Lock()
 	unsynced := w.unsynced
 	w.unsynced = false
 	if w.file == nil {
 		w.failOn(w.replaceFile())
 	}
-	w.writing.unlock()
+	w.writing.Unlock()
 	if unsynced {
 		w.failOn(w.file.Sync())
 	}
@@ -220,7 +215,7 @@ func (w *witness) sync() {
 // release is called before a file is deleted or reused.
 func (w *witness) release(path string) {
 	s, recorded := subjectOf(w.fs.PathBase(path))
-	if !recorded && !isDataFile(path) || w.fs.inCheckpoint(path) {
+	if !recorded && !storefile.IsData(path) || w.fs.inCheckpoint(path) {
 		return
 	}
 	if number, _ := w.manifest(); number == 0 {
@@ -228,26 +223,26 @@ func (w *witness) release(path string) {
 	}
 	w.sync()
 	if recorded {
-		w.writing.lock()
-		defer w.writing.unlock()
+		w.writing.Lock()
+		defer w.writing.Unlock()
 		delete(w.values, s) // its records stay in the file, where the manifest shows them to be obsolete
 	}
 }
 
 // releaseLogs is called before a closed store's WALs are deleted. The manifest doesn't call the last of them obsolete.
 func (w *witness) releaseLogs() {
-	w.writing.lock()
+	w.writing.Lock()
 	maps.DeleteFunc(w.values, func(s subject, _ int64) bool { return s.magic == logMagic })
-	w.writing.unlock()
+	w.writing.Unlock()
 	w.rewrite()
 }
 
 // rewrite durably replaces the file with one that has a record for each subject.
 func (w *witness) rewrite() {
-	w.syncing.lock()
-	defer w.syncing.unlock()
-	w.writing.lock()
-	defer w.writing.unlock()
+	w.syncing.Lock()
+	defer w.syncing.Unlock()
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	w.failOn(w.replaceFile())
 }
 
@@ -290,8 +285,8 @@ func (w *witness) failOn(err error) {
 
 // close closes the file.
 func (w *witness) close() error {
-	w.writing.lock()
-	defer w.writing.unlock()
+	w.writing.Lock()
+	defer w.writing.Unlock()
 	if w.file == nil {
 		return nil
 	}

@@ -49,7 +49,7 @@ func (m *ValueMerger) marker(key []byte) byte {
 var valueMergers = sync.Pool{New: func() any { return new(ValueMerger) }}
 
 // maxPooledMerge bounds the bytes a pooled ValueMerger keeps. Each flush, compaction and read copies a row into it.
-var maxPooledMerge = sizes.Vary("storage.maxPooledMerge", limits.LargePage, 64)
+var maxPooledMerge = sizes.Vary("keys.maxPooledMerge", limits.LargePage, 64)
 
 // ValueMerger collects copies of the operands and merges them at the end. In a test, Close spoils its result.
 type ValueMerger struct {

@@ -1,4 +1,4 @@
-package storage
+package storefile
 
 import (
 	"strings"
@@ -7,18 +7,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// blobFailures reports a failed write of a blob file, as on a full disk, through its SSTable. Pebble 2.1.7 panics if the
+// BlobFailures reports a failed write of a blob file, as on a full disk, through its SSTable. Pebble 2.1.7 panics if the
 // last write of a blob file fails, and never deletes the file if an earlier one does.
 //
 // Pebble creates an SSTable before its blob file, and closes it afterwards. So every SSTable that was open during a
 // failure fails to close. Pebble then deletes both files, and tries the flush or compaction again.
-type blobFailures struct {
+type BlobFailures struct {
 	last atomic.Pointer[error]
 }
 
-// watch wraps a new SSTable or blob file.
-func (b *blobFailures) watch(name string, f vfs.File) vfs.File {
-	if strings.HasSuffix(name, blobSuffix) {
+// Watch wraps a new SSTable or blob file.
+func (b *BlobFailures) Watch(name string, f vfs.File) vfs.File {
+	if strings.HasSuffix(name, BlobSuffix) {
 		return &silentBlob{File: f, failures: b}
 	}
 	return &reportingTable{File: f, failures: b, before: b.last.Load()}
@@ -27,7 +27,7 @@ func (b *blobFailures) watch(name string, f vfs.File) vfs.File {
 // silentBlob is a blob file that keeps its errors from Pebble. guardFile does so for syncs.
 type silentBlob struct {
 	vfs.File
-	failures *blobFailures
+	failures *BlobFailures
 	err      error
 }
 
@@ -53,7 +53,7 @@ func (f *silentBlob) Close() error {
 // reportingTable is an SSTable that fails if a blob file has failed since its creation.
 type reportingTable struct {
 	vfs.File
-	failures *blobFailures
+	failures *BlobFailures
 	before   *error
 }
 

@@ -1,4 +1,4 @@
-package storage
+package storefile
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 
 // recordedFile keeps what is written to it, and fails one write.
 type recordedFile struct {
-	blackHole
+	BlackHole
 	data           []byte
 	writes, failAt int
 	synced         int
@@ -30,7 +30,7 @@ func (f *recordedFile) Sync() error     { f.synced = len(f.data); return nil }
 func (f *recordedFile) SyncData() error { return f.Sync() }
 
 func TestTableFileWritesLargePieces(t *testing.T) {
-	want := make([]byte, 2*tableWriteBytes+1000)
+	want := make([]byte, 2*TableWriteBytes+1000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	for _, sync := range []func(vfs.File) error{vfs.File.Sync, vfs.File.SyncData} {
 		for failAt := range 4 {

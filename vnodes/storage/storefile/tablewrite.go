@@ -1,4 +1,4 @@
-package storage
+package storefile
 
 import (
 	"sync"
@@ -8,31 +8,34 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/buffers"
 )
 
-// tableWriteBytes is how much of an SSTable is written with one system call.
-const tableWriteBytes = 256 << 10
+// TableWriteBytes is how much of an SSTable is written with one system call.
+const TableWriteBytes = 256 << 10
 
-var tableBuffers = sync.Pool{New: func() any { return new([tableWriteBytes]byte) }}
+var tableBuffers = sync.Pool{New: func() any { return new([TableWriteBytes]byte) }}
 
 // tableFile collects the writes to a new SSTable. Pebble writes each block by itself, and the kernel takes large aligned
 // pieces at a fraction of that cost. An error may be reported by a later call, at the latest by the sync that Pebble
 // makes before it uses the file. Not safe for concurrent use.
 type tableFile struct {
 	vfs.File
-	buf  *[tableWriteBytes]byte // nil while nothing waits
+	buf  *[TableWriteBytes]byte // nil while nothing waits
 	used int
 	err  error // the first failure; the file has a gap from there on
 }
+
+// BufferTable returns a file that writes a new SSTable in large pieces.
+func BufferTable(f vfs.File) vfs.File { return &tableFile{File: f} }
 
 // Write implements vfs.File.
 func (f *tableFile) Write(p []byte) (n int, err error) {
 	for n < len(p) && f.err == nil {
 		if f.buf == nil {
-			f.buf = tableBuffers.Get().(*[tableWriteBytes]byte)
+			f.buf = tableBuffers.Get().(*[TableWriteBytes]byte)
 		}
 		copied := copy(f.buf[f.used:], p[n:])
 		f.used += copied
 		n += copied
-		if f.used == tableWriteBytes {
+		if f.used == TableWriteBytes {
 			f.flush()
 		}
 	}
