@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -106,7 +107,7 @@ func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRan
 			return ranges, complete, nil
 		}
 		complete = int64(header.SeqNum) >= max(1, c.sequence)
-		eachInBatch(batch, func(kind pebble.InternalKeyKind, start, end []byte) {
+		wal.EachInBatch(batch, func(kind pebble.InternalKeyKind, start, end []byte) {
 			if kind == pebble.InternalKeyKindRangeDelete {
 				ranges = append(ranges, pebble.KeyRange{Start: bytes.Clone(start), End: bytes.Clone(end)})
 			}
@@ -114,17 +115,6 @@ func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRan
 		if err := visit(batch); err != nil {
 			return nil, false, err
 		}
-	}
-}
-
-// eachInBatch visits the entries of an encoded batch, and reports whether all could be decoded.
-func eachInBatch(batch []byte, visit func(kind pebble.InternalKeyKind, key, value []byte)) bool {
-	for r := batchrepr.Read(batch); ; {
-		kind, key, value, ok, err := r.Next()
-		if !ok {
-			return err == nil
-		}
-		visit(kind, key, value)
 	}
 }
 
@@ -214,7 +204,7 @@ func (c *entryCopy) synced(err error) error {
 
 // systemKeysOf returns the keys of the system entries that a batch writes. REQUIRES: it is not committed yet.
 func systemKeysOf(b *pebble.Batch) (written [][]byte) {
-	eachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
+	wal.EachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
 		if kind != pebble.InternalKeyKindRangeDelete && keys.TableOfBound(key) == 0 {
 			written = append(written, bytes.Clone(key))
 		}
@@ -227,7 +217,7 @@ func systemKeysOf(b *pebble.Batch) (written [][]byte) {
 func (c *entryCopy) update(keys [][]byte) error {
 	ranges := c.ranges.Load()
 	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		return ranges == nil || !slices.ContainsFunc(*ranges, lostKeys{key, key}.meets)
+		return ranges == nil || !slices.ContainsFunc(*ranges, wal.LostKeys{First: key, Last: key}.Meets)
 	})
 	if len(keys) == 0 {
 		return nil

@@ -109,7 +109,7 @@ func appendSorted(
 	if err = errors.Join(err, w.Close()); err != nil || entries == 0 {
 		return dst, err
 	}
-	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out[len(dst):], castagnoli)), nil
+	return binary.BigEndian.AppendUint32(out, crc32.Checksum(out[len(dst):], exportChecksums)), nil
 }
 
 // eachEntry gives a page's headers and rows under their keys, and a copy of where it stops.
@@ -151,7 +151,7 @@ func (a *appender) Abort()               {}
 // sortedTable gives the sstable of an SSTable whose checksum holds.
 func sortedTable(file []byte) ([]byte, error) {
 	n := len(file) - crc32.Size
-	if n < 0 || crc32.Checksum(file[:n], castagnoli) != binary.BigEndian.Uint32(file[n:]) {
+	if n < 0 || crc32.Checksum(file[:n], exportChecksums) != binary.BigEndian.Uint32(file[n:]) {
 		return nil, errors.New("its checksum is wrong")
 	}
 	return file[:n], nil
@@ -193,3 +193,5 @@ var sortedSchemas = func() sstable.KeySchemas {
 	o.EnsureDefaults()
 	return o.KeySchemas
 }()
+
+var exportChecksums = crc32.MakeTable(crc32.Castagnoli)

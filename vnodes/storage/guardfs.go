@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -76,7 +77,7 @@ func (g *guardFS) file(name string, open func() (vfs.File, error)) (f vfs.File, 
 	w := &guardFile{File: f, g: g, name: name, vital: vital(g.FS, name)}
 	if number, ok := storefile.LogNumber(g.FS.PathBase(name)); ok {
 		w.log, w.state = true, &logState{number: number, log: w}
-		w.ahead.begin(f)
+		w.ahead.Begin(f)
 		g.e.log.Store(w.state)
 	}
 	if number, ok := storefile.ManifestNumber(g.FS.PathBase(name)); ok {
@@ -240,7 +241,7 @@ type guardFile struct {
 	log     bool
 	closing sync.Mutex   // of a log
 	closed  bool         // under closing
-	ahead   logAhead     // of a log
+	ahead   wal.Ahead    // of a log
 	state   *logState    // of a log or manifest
 	written atomic.Int64 // bytes, of a log or manifest
 	whole   atomic.Int64 // written, without the first part of a write that waits for space
@@ -275,7 +276,7 @@ func (f *guardFile) write(p []byte) (int, error) {
 		if err := walWrite.Hit(); err != nil {
 			return 0, err
 		}
-		f.ahead.reach(f.File, f.written.Load()+int64(len(p)))
+		f.ahead.Reach(f.File, f.written.Load()+int64(len(p)))
 	}
 	call := f.g.e.slow.begin(f)
 	n, err := f.File.Write(p)
@@ -284,7 +285,7 @@ func (f *guardFile) write(p []byte) (int, error) {
 	return n, err
 }
 
-// Preallocate implements vfs.File. Logs are written ahead (logahead.go): blocks that Pebble takes for them, as many as a memtable and a tenth have, would lie there unused in
+// Preallocate implements vfs.File. Logs are written ahead (wal.Ahead): blocks that Pebble takes for them, as many as a memtable and a tenth have, would lie there unused in
 // logs of small memtables, and for as long as those are kept.
 func (f *guardFile) Preallocate(offset, length int64) error {
 	if f.log || f.g.frozen() {

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -242,11 +243,11 @@ func (in *inspection) checkLogs() error {
 func (in *inspection) checkLog(name string, s subject) (synced int64, _ error) {
 	b, err := in.read(name)
 	if err != nil {
-		return max(in.values[s], syncHeader), err
+		return max(in.values[s], wal.MinBytes), err
 	}
-	end := logEnd(b, uint32(s.number))
+	end := wal.End(b, uint32(s.number))
 	synced = max(in.values[s], furthestWitness(b[end:], s.number))
-	if in.rescue != nil && synced <= int64(end) && s.number < in.newest(logMagic) && end == recordsEnd(b, uint32(s.number)) {
+	if in.rescue != nil && synced <= int64(end) && s.number < in.newest(logMagic) && end == wal.RecordsEnd(b, uint32(s.number)) {
 		synced = int64(len(b)) // it has no trailer, and Pebble accepts a torn end only in the last WAL
 	}
 	if synced > int64(end) {
@@ -261,7 +262,7 @@ func (in *inspection) rescueLog(name string, s subject, synced int64, why error)
 	if err != nil {
 		return fmt.Errorf("storage: read %s: %w", in.path(name), err)
 	}
-	sound, lost := salvageLog(b, uint32(s.number), int(max(synced, furthestWitness(b, s.number))))
+	sound, lost := wal.Salvage(b, uint32(s.number), int(max(synced, furthestWitness(b, s.number))))
 	in.values[s] = int64(len(sound))
 	return in.rescue.replace(in.path(name), sound, why, lost)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -30,8 +31,8 @@ func TestLogAhead(t *testing.T) {
 	check(t, os.CopyFS(left, os.DirFS(filepath.Join(dir, "data"))))
 	check(t, e.Close())
 	log, b, number := newestLog(t, left)
-	end := recordsEnd(b, uint32(number))
-	if ahead := len(b) - end; ahead == 0 || ahead > 2*aheadBytes || !allZero(b[end:]) {
+	end := wal.RecordsEnd(b, uint32(number))
+	if ahead := len(b) - end; ahead == 0 || ahead > 2*wal.AheadBytes || !allZero(b[end:]) {
 		t.Errorf("%d bytes follow the records, which end at %d", ahead, end)
 	}
 	b[end-5000] ^= 1 // synced: witnesses behind it say so

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -31,7 +32,7 @@ func TestLogsTakeTheirRoom(t *testing.T) {
 		}
 		return logs, taken
 	}
-	if logs, taken := usage(); logs < 3 || taken > 2000*1100+logs*2*aheadBytes {
+	if logs, taken := usage(); logs < 3 || taken > 2000*1100+logs*2*wal.AheadBytes {
 		t.Errorf("%d logs of 2 MB of rows take %d bytes", logs, taken)
 	}
 	check(t, e.Close())

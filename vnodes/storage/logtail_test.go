@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 )
 
 // logOf gives the newest log that a few writes leave, and its number.
@@ -26,8 +27,8 @@ func logOf(tb testing.TB) (b []byte, number uint64) {
 			number, b = n, readFile(tb, clone, "data/"+name)
 		}
 	}
-	end := recordsEnd(b, uint32(number))
-	if ahead := b[end:]; len(ahead) == 0 || len(ahead) > 2*memoryAhead || !allZero(ahead) {
+	end := wal.RecordsEnd(b, uint32(number))
+	if ahead := b[end:]; len(ahead) == 0 || len(ahead) > 2*wal.MemoryAhead || !allZero(ahead) {
 		tb.Errorf("%d bytes follow the records", len(ahead))
 	}
 	return b[:end], number
@@ -35,18 +36,18 @@ func logOf(tb testing.TB) (b []byte, number uint64) {
 
 func TestLogTail(t *testing.T) {
 	b, number := logOf(t)
-	if end := recordsEnd(b, uint32(number)); end != len(b) {
+	if end := wal.RecordsEnd(b, uint32(number)); end != len(b) {
 		t.Fatalf("the records of a sound log end at %d of %d", end, len(b))
 	}
-	if end := recordsEnd(append(bytes.Clone(b), make([]byte, 4096)...), uint32(number)); end != len(b) {
+	if end := wal.RecordsEnd(append(bytes.Clone(b), make([]byte, 4096)...), uint32(number)); end != len(b) {
 		t.Errorf("preallocated space counts as records: %d of %d", end, len(b))
 	}
-	if end := recordsEnd(b, uint32(number+1)); end != 0 {
+	if end := wal.RecordsEnd(b, uint32(number+1)); end != 0 {
 		t.Errorf("another log's records count up to %d", end)
 	}
 	for cut := range 64 { // torn: never corruption
 		torn := b[:len(b)-cut]
-		if end := recordsEnd(torn, uint32(number)); furthestWitness(torn[end:], number) > int64(end) {
+		if end := wal.RecordsEnd(torn, uint32(number)); furthestWitness(torn[end:], number) > int64(end) {
 			t.Errorf("a log without its last %d bytes is called corrupt", cut)
 		}
 	}
@@ -80,9 +81,11 @@ func FuzzLogTail(f *testing.F) {
 	f.Add(appendWitness(nil, subject{logMagic, 3}, 1<<62), uint32(3))
 	f.Add(make([]byte, 40), uint32(0))
 	f.Fuzz(func(t *testing.T, b []byte, number uint32) {
-		if end := recordsEnd(b, number); end < 0 || end > len(b) {
+		if end := wal.RecordsEnd(b, number); end < 0 || end > len(b) {
 			t.Errorf("end at %d of %d", end, len(b))
 		}
 		furthestWitness(b, uint64(number))
 	})
 }
+
+func allZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }

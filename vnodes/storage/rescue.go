@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -45,20 +46,11 @@ type Rescued struct {
 type RescuedFile struct {
 	File, Why string
 	// Lost has the keys that may have lost a write. Older values of them may show again.
-	Lost []lostKeys
-}
-
-// lostKeys is a range of keys, with both ends.
-type lostKeys struct{ First, Last []byte }
-
-var anyKeys = lostKeys{make([]byte, keys.StorageBytes), bytes.Repeat([]byte{0xFF}, keys.StorageBytes)}
-
-func (k lostKeys) meets(r pebble.KeyRange) bool {
-	return bytes.Compare(k.First, r.End) < 0 && bytes.Compare(r.Start, k.Last) <= 0
+	Lost []wal.LostKeys
 }
 
 func (f RescuedFile) lostAmong(r pebble.KeyRange) bool {
-	return slices.ContainsFunc(f.Lost, func(k lostKeys) bool { return k.meets(r) })
+	return slices.ContainsFunc(f.Lost, func(k wal.LostKeys) bool { return k.Meets(r) })
 }
 
 // LostEntries reports whether system entries with a prefix may have lost a write.
@@ -71,7 +63,7 @@ func (in *Integrity) LostSpans(f RescuedFile, id row.StorageID) (spans []Span) {
 	whole := wholeTable(id)
 	bounds := whole.keys()
 	for _, k := range f.Lost {
-		if !k.meets(bounds) || bytes.Equal(k.Last, bounds.Start) { // that is the end of a range deletion
+		if !k.Meets(bounds) || bytes.Equal(k.Last, bounds.Start) { // that is the end of a range deletion
 			continue
 		}
 		if bytes.Compare(k.First, bounds.Start) < 0 {
@@ -206,7 +198,7 @@ func (r *rescue) load() error {
 	case err != nil && !errors.Is(err, storeapi.ErrCorrupt):
 		return err
 	case json.Unmarshal(b, &r.Rescued) != nil || len(r.Files) == 0:
-		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []lostKeys{anyKeys}}}
+		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []wal.LostKeys{wal.AnyKeys}}}
 	}
 	return nil
 }
@@ -224,7 +216,7 @@ func (r *rescue) has(path string) bool {
 }
 
 // note keeps and records a file that is about to be replaced, unless an interrupted rescue has done so.
-func (r *rescue) note(path string, why error, lost []lostKeys) error {
+func (r *rescue) note(path string, why error, lost []wal.LostKeys) error {
 	if r.has(path) {
 		return nil
 	}
@@ -237,7 +229,7 @@ func (r *rescue) note(path string, why error, lost []lostKeys) error {
 }
 
 // replace is step 1 for one file.
-func (r *rescue) replace(path string, content []byte, why error, lost []lostKeys) error {
+func (r *rescue) replace(path string, content []byte, why error, lost []wal.LostKeys) error {
 	if err := r.note(path, why, lost); err != nil {
 		return err
 	}
@@ -252,15 +244,15 @@ func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
 		return err
 	}
 	found, err := in.ScrubFiles(ctx, numbersOf(files), func(*Scrubbed, int) error { return nil })
-	lost := map[string][]lostKeys{} // two virtual SSTables may share a file
+	lost := map[string][]wal.LostKeys{} // two virtual SSTables may share a file
 	for _, d := range found.Damage {
 		for _, gap := range d.gaps {
-			lost[d.File] = append(lost[d.File], lostKeys{gap.First, gap.Last})
+			lost[d.File] = append(lost[d.File], wal.LostKeys{First: gap.First, Last: gap.Last})
 		}
 	}
 	for i := 0; err == nil && i < len(found.Damage); i++ {
 		d := &found.Damage[i]
-		if err = r.note(d.File, d.Why, joinLost(lost[d.File])); err == nil {
+		if err = r.note(d.File, d.Why, wal.JoinLost(lost[d.File])); err == nil {
 			err = in.dropUnreadable(context.WithoutCancel(ctx), d, everyEntry)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -37,7 +38,7 @@ func newKilledStore(t *testing.T) killedStore {
 		headerMutation(testTable, "deleted", row.Header{Deletion: 2}))
 	check(t, errors.Join(e.PutSystem(pairs...), e.Integrity.CopyEntries("schema/"), e.Flush(t.Context())))
 	for _, key := range []string{"a", "b", "c"} {
-		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", logBlockBytes/2)))
+		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", wal.BlockBytes/2)))
 	}
 	check(t, e.PutSystem(storeapi.Pair{Key: "schema/2", Value: []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
 	manifest, _ := e.fs.witness.manifest()
@@ -100,7 +101,7 @@ func TestRescueLosesOnlyWhatIsDamaged(t *testing.T) {
 		"a byte of a row":   {sound.log, xorText("row a", 0xFF), "b c old", 100, whole},
 		"the last commit":   {sound.log, xorText("second", 1), "a b c old", 100, nil},
 		"a witness":         {sound.log, xorText(logMagic, 0xFF), "a b c old", 100, nil},
-		"a truncated log":   {sound.log, func(b []byte) []byte { return b[:logBlockBytes] }, "a old", 100, whole},
+		"a truncated log":   {sound.log, func(b []byte) []byte { return b[:wal.BlockBytes] }, "a old", 100, whole},
 		"no log":            {sound.log, gone, "old", 100, whole},
 		"the manifest":      {sound.manifest, xorMiddle, "a b c old", 100, nil},
 		"no manifest":       {sound.manifest, gone, "a b c old", 100, nil},
@@ -214,15 +215,4 @@ func TestRescueRestoresALargeEntry(t *testing.T) {
 		t.Error("the entry was not restored")
 	}
 	check(t, e.Close())
-}
-
-func TestRescueJoinsManyLostKeys(t *testing.T) {
-	var keys []lostKeys
-	for i := range maxLostKeys + 1 {
-		key := []byte{0, 0, 0, 1, byte(i)}
-		keys = append(keys, lostKeys{key, key})
-	}
-	if all := joinLost(keys); len(joinLost(keys[1:])) != maxLostKeys || len(all) != 1 || all[0].Last[4] != maxLostKeys {
-		t.Error(all)
-	}
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -38,6 +39,8 @@ const (
 
 // maxWitnessRecords bounds the file to 896 KiB. A full file is replaced, which costs two syncs.
 var maxWitnessRecords = sizes.Vary("storage.maxWitnessRecords", 32<<10, 64)
+
+var witnessTable = crc32.MakeTable(crc32.Castagnoli)
 
 // subject is what a record is about.
 type subject struct {
@@ -79,12 +82,12 @@ func appendWitness(dst []byte, s subject, value int64) []byte {
 	dst = append(dst, s.magic...)
 	dst = binary.LittleEndian.AppendUint64(dst, s.number)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(value))
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], witnessTable))
 }
 
 // decodeWitness reads the record at the start of b.
 func decodeWitness(b []byte) (_ subject, value int64, ok bool) {
-	if len(b) < witnessBytes || crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]) {
+	if len(b) < witnessBytes || crc32.Checksum(b[:24], witnessTable) != binary.LittleEndian.Uint32(b[24:]) {
 		return subject{}, 0, false
 	}
 	return subject{string(b[:8]), binary.LittleEndian.Uint64(b[8:])}, int64(binary.LittleEndian.Uint64(b[16:])), true
@@ -291,4 +294,18 @@ func (w *witness) close() error {
 		return nil
 	}
 	return w.file.Close()
+}
+
+// furthestWitness gives the largest synced offset that witnesses in b vouch for, of one log.
+func furthestWitness(b []byte, number uint64) (synced int64) {
+	for {
+		i := bytes.Index(b, []byte(logMagic))
+		if i < 0 {
+			return synced
+		}
+		if s, value, ok := decodeWitness(b[i:]); ok && s.number == number {
+			synced = max(synced, value)
+		}
+		b = b[i+len(logMagic):]
+	}
 }

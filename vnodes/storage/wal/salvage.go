@@ -1,4 +1,4 @@
-package storage
+package wal
 
 import (
 	"bytes"
@@ -24,17 +24,25 @@ const (
 	lastChunk
 )
 
-const (
-	crcMask = 0xa282ead8 // Pebble rotates a checksum, and adds this
-	// maxLostKeys bounds the keys of one table that are named for a damaged file. More become one range.
-	maxLostKeys = 64
-)
+// maxLostKeys bounds the keys of one table that are named for a damaged file. More become one range.
+const maxLostKeys = 64
+
+// LostKeys is a range of keys, with both ends.
+type LostKeys struct{ First, Last []byte }
+
+// AnyKeys stands for a loss whose keys are unknown. Nobody may change it.
+var AnyKeys = LostKeys{make([]byte, keys.StorageBytes), bytes.Repeat([]byte{0xFF}, keys.StorageBytes)}
+
+// Meets reports whether a lost key may be in a range.
+func (k LostKeys) Meets(r pebble.KeyRange) bool {
+	return bytes.Compare(k.First, r.End) < 0 && bytes.Compare(r.Start, k.Last) <= 0
+}
 
 // logSalvage reads a damaged WAL.
 type logSalvage struct {
 	number uint32
 	sound  []byte // a WAL with the sound records
-	lost   []lostKeys
+	lost   []LostKeys
 
 	record  []byte        // the chunks so far; nil between records
 	guessed bool          // one of them is a result of guessChunk
@@ -42,13 +50,13 @@ type logSalvage struct {
 	next    pebble.SeqNum // follows the last record; 0 before the first
 }
 
-// salvageLog returns a WAL without its damaged records, and the keys that those may have written. Invalid bytes beyond
+// Salvage returns a WAL without its damaged records, and the keys that those may have written. Invalid bytes beyond
 // the synced length end the log, as they do after any crash.
-func salvageLog(b []byte, number uint32, synced int) (sound []byte, lost []lostKeys) {
+func Salvage(b []byte, number uint32, synced int) (sound []byte, lost []LostKeys) {
 	s := logSalvage{number: number}
 	at, searching := 0, false
 	for at < len(b) {
-		left := logBlockBytes - at%logBlockBytes
+		left := BlockBytes - at%BlockBytes
 		block := b[at:min(at+left, len(b))]
 		n := chunkBytes(block, number)
 		if n > 0 {
@@ -69,9 +77,9 @@ func salvageLog(b []byte, number uint32, synced int) (sound []byte, lost []lostK
 		at += n
 	}
 	if s.skipped || at+recycleHeader < synced {
-		s.lost = append(s.lost, anyKeys)
+		s.lost = append(s.lost, AnyKeys)
 	}
-	return s.sound, joinLost(s.lost)
+	return s.sound, JoinLost(s.lost)
 }
 
 func headerBytesOf(chunk []byte) int {
@@ -99,7 +107,7 @@ func (s *logSalvage) add(chunk []byte, guessed bool) {
 		return
 	}
 	if s.skipped && header.SeqNum != s.next { // otherwise only witnesses were skipped, which take no sequence number
-		s.lost = append(s.lost, anyKeys)
+		s.lost = append(s.lost, AnyKeys)
 	}
 	s.skipped, s.next = false, header.SeqNum+pebble.SeqNum(header.Count)
 	if s.guessed {
@@ -140,31 +148,31 @@ func guessChunk(block []byte, number uint32) []byte {
 	return nil
 }
 
-func keysOfBatch(batch []byte) (keys []lostKeys) {
-	decoded := eachInBatch(batch, func(kind pebble.InternalKeyKind, key, value []byte) {
+func keysOfBatch(batch []byte) (keys []LostKeys) {
+	decoded := EachInBatch(batch, func(kind pebble.InternalKeyKind, key, value []byte) {
 		switch kind {
 		case pebble.InternalKeyKindLogData:
 		case pebble.InternalKeyKindSet, pebble.InternalKeyKindMerge, pebble.InternalKeyKindDelete, pebble.InternalKeyKindDeleteSized:
-			keys = append(keys, lostKeys{key, key})
+			keys = append(keys, LostKeys{key, key})
 		case pebble.InternalKeyKindRangeDelete:
-			keys = append(keys, lostKeys{key, value})
+			keys = append(keys, LostKeys{key, value})
 		default: // an ingestion, which names files
-			keys = append(keys, anyKeys)
+			keys = append(keys, AnyKeys)
 		}
 	})
 	if !decoded {
-		return []lostKeys{anyKeys}
+		return []LostKeys{AnyKeys}
 	}
 	return keys
 }
 
-// joinLost sorts keys, and applies maxLostKeys.
-func joinLost(lost []lostKeys) (joined []lostKeys) {
-	slices.SortFunc(lost, func(a, b lostKeys) int { return bytes.Compare(a.First, b.First) })
-	byTable := map[uint32][]lostKeys{}
+// JoinLost sorts keys, and applies maxLostKeys.
+func JoinLost(lost []LostKeys) (joined []LostKeys) {
+	slices.SortFunc(lost, func(a, b LostKeys) int { return bytes.Compare(a.First, b.First) })
+	byTable := map[uint32][]LostKeys{}
 	for _, k := range lost {
-		if bytes.Equal(k.Last, anyKeys.Last) {
-			return []lostKeys{anyKeys}
+		if bytes.Equal(k.Last, AnyKeys.Last) {
+			return []LostKeys{AnyKeys}
 		}
 		id := uint32(keys.TableOfBound(k.First))
 		byTable[id] = append(byTable[id], k)
@@ -172,8 +180,8 @@ func joinLost(lost []lostKeys) (joined []lostKeys) {
 	for _, id := range slices.Sorted(maps.Keys(byTable)) {
 		some := byTable[id]
 		if len(some) > maxLostKeys {
-			last := slices.MaxFunc(some, func(a, b lostKeys) int { return bytes.Compare(a.Last, b.Last) })
-			some = []lostKeys{{some[0].First, last.Last}}
+			last := slices.MaxFunc(some, func(a, b LostKeys) int { return bytes.Compare(a.Last, b.Last) })
+			some = []LostKeys{{some[0].First, last.Last}}
 		}
 		joined = append(joined, some...)
 	}
@@ -183,11 +191,11 @@ func joinLost(lost []lostKeys) (joined []lostKeys) {
 // appendLogRecord appends a record to a whole WAL. Pebble's writer requires one of its internal types.
 func appendLogRecord(log []byte, number uint32, batch []byte) []byte {
 	for first := true; len(batch) > 0; first = false {
-		if left := logBlockBytes - len(log)%logBlockBytes; left < syncHeader {
+		if left := BlockBytes - len(log)%BlockBytes; left < syncHeader {
 			log = append(log, make([]byte, left)...)
 		}
 		start := len(log)
-		n := min(len(batch), logBlockBytes-start%logBlockBytes-recycleHeader)
+		n := min(len(batch), BlockBytes-start%BlockBytes-recycleHeader)
 		position := byte(middleChunk)
 		switch last := n == len(batch); {
 		case first && last:
@@ -203,4 +211,15 @@ func appendLogRecord(log []byte, number uint32, batch []byte) []byte {
 		binary.LittleEndian.PutUint32(log[start:], bits.RotateLeft32(crc32.Checksum(log[start+6:], castagnoli), -15)+crcMask)
 	}
 	return log
+}
+
+// EachInBatch visits the entries of an encoded batch, and reports whether all could be decoded.
+func EachInBatch(batch []byte, visit func(kind pebble.InternalKeyKind, key, value []byte)) bool {
+	for r := batchrepr.Read(batch); ; {
+		kind, key, value, ok, err := r.Next()
+		if !ok {
+			return err == nil
+		}
+		visit(kind, key, value)
+	}
 }
