@@ -111,7 +111,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		}
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
 	}
-	manifest, synced := e.fs.witness.manifest()
+	manifest, synced := e.fs.witness.Manifest()
 	name := storefile.ManifestName(manifest)
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)

@@ -75,7 +75,7 @@ func (e *engineCore) raiseFormat(version int) error {
 	if err := writeFormat(e.fs, e.dir, version); err != nil {
 		return err
 	}
-	e.fs.witness.recordFormat(version)
+	e.fs.witness.RecordFormat(version)
 	e.format.Store(int32(version))
 	return nil
 }

@@ -116,7 +116,7 @@ func (in *Integrity) keepForSalvage(ctx context.Context, damage []Damage, spans 
 	if err = in.store.checkpoint(in.checkpointOf(c), spans); err == nil {
 		return in.saveCut(c)
 	}
-	manifest, _ := in.fs.witness.manifest() // a checkpoint needs the manifest, and every file of the spans
+	manifest, _ := in.fs.witness.Manifest() // a checkpoint needs the manifest, and every file of the spans
 	in.suspects.add(storefile.ManifestName(manifest), false)
 	if link, ok := errors.AsType[*os.LinkError](err); ok {
 		in.suspects.add(link.Old, false)

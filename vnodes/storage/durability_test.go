@@ -29,6 +29,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -456,7 +457,7 @@ func TestFlippedLogStops(t *testing.T) {
 	clone := func() *disk.MemFS { return fs.CrashClone(vfs.CrashCloneCfg{}) }
 	original := readFile(t, clone(), "data/"+name)
 	number := must(strconv.ParseUint(strings.TrimSuffix(name, ".log"), 10, 64))
-	known, end := furthestWitness(original, number), wal.RecordsEnd(original, uint32(number))
+	known, end := witness.Furthest(original, number), wal.RecordsEnd(original, uint32(number))
 	if known < int64(end)-500 || end == len(original) || !allZero(original[end:]) {
 		t.Fatalf("the last witness vouches for %d of %d bytes, and %d follow that were written ahead", known, end, len(original)-end)
 	}

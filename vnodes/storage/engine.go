@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -249,7 +250,7 @@ func (e *Engine) startJobs(o *Options) {
 // open prepares the directory and opens Pebble in it.
 func (e *Engine) open(o *Options) (err error) {
 	fs := &guardFS{FS: o.FS, e: e}
-	e.fs, fs.witness = fs, newWitness(fs)
+	e.fs, fs.witness = fs, fs.openWitness()
 	if err := direct.CheckPebble(); err != nil {
 		return err
 	}
@@ -261,17 +262,19 @@ func (e *Engine) open(o *Options) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.copied.close(), e.fs.witness.close(), e.lock.Close())
+			err = errors.Join(err, e.copied.close(), e.fs.witness.Close(), e.lock.Close())
 		}
 	}()
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
 	options := e.pebbleOptions(o, fs)
-	if fs.witness.values, err = inspect(o, options); err != nil {
+	values, err := inspect(o, options)
+	if err != nil {
 		return err
 	}
-	fs.copyManifest, e.copied.sequence = o.CopyManifest, fs.witness.values[subject{magic: entriesMagic}]
-	e.format.Store(int32(fs.witness.values[subject{magic: formatMagic}]))
+	fs.witness.Resume(values)
+	fs.copyManifest, e.copied.sequence = o.CopyManifest, values[witness.Entries]
+	e.format.Store(int32(values[witness.Format]))
 	if err = e.placement.open(o); err != nil {
 		return err
 	}
@@ -288,7 +291,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return openError(o, err)
 	}
 	fs.opened.Store(true)
-	fs.witness.sync()
+	fs.witness.Sync()
 	e.direct.Attach(e.db)
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
@@ -356,7 +359,7 @@ func (e *Engine) Close() error {
 	if flushed && errors.Join(errs...) == nil {
 		errs = append(errs, e.removeLogs())
 	}
-	errs = append(errs, e.copied.close(), e.fs.witness.close(), e.lock.Close())
+	errs = append(errs, e.copied.close(), e.fs.witness.Close(), e.lock.Close())
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}

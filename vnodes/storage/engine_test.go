@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -63,7 +64,7 @@ func TestLockAndFormat(t *testing.T) {
 		t.Errorf("a second Open gave %v", err)
 	}
 	check(t, e.Close())
-	check(t, os.Remove(filepath.Join(dir, witnessFile))) // or a damaged format file is written again
+	check(t, os.Remove(filepath.Join(dir, witness.FileName))) // or a damaged format file is written again
 	path := filepath.Join(dir, formatFile)
 	for text, want := range map[string]error{"nodedb storage 6\n": ErrTooNew, "nodedb storage x": storeapi.ErrCorrupt, "": storeapi.ErrCorrupt, "storage": storeapi.ErrCorrupt} {
 		check(t, os.WriteFile(path, []byte(text), 0o644))

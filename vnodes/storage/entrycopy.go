@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -198,7 +199,7 @@ func (c *entryCopy) synced(err error) error {
 		c.core.fail(fmt.Errorf("%w: write %s: %w", ErrFailStop, c.path(), err))
 	}
 	c.sequence++
-	c.core.fs.witness.record(subject{magic: entriesMagic}, c.sequence)
+	c.core.fs.witness.Record(witness.Entries, c.sequence)
 	return c.core.verdict(nil)
 }
 

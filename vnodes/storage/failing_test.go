@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 )
 
 // failing fails the n-th change of the disk, once, with EIO.
@@ -113,7 +114,7 @@ func TestNoSpaceForAManifestWitnessWaits(t *testing.T) {
 	const tries = 3
 	var met, full atomic.Int64
 	e := openTest(t, disk.Watch(disk.Crashable(), func(op disk.Op) error {
-		if full.Load() == 1 && (op.Kind == "create" || op.Kind == "write") && strings.Contains(op.Name, witnessFile) && met.Add(1) <= tries {
+		if full.Load() == 1 && (op.Kind == "create" || op.Kind == "write") && strings.Contains(op.Name, witness.FileName) && met.Add(1) <= tries {
 			return syscall.ENOSPC
 		}
 		return nil

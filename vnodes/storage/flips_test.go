@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -36,7 +37,7 @@ func damage(content []byte, name string, newest uint64, rng *rand.Rand) (damaged
 	limit := len(content)
 	number, log := storefile.LogNumber(name)
 	if log && number == newest {
-		limit = int(furthestWitness(content, number))
+		limit = int(witness.Furthest(content, number))
 	}
 	if limit == 0 {
 		return nil, ""

@@ -13,8 +13,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -46,20 +48,36 @@ type guardFS struct {
 	vfs.FS
 	e       *Engine
 	opened  atomic.Bool
-	witness *witness
+	witness *witness.File
 
 	copyManifest bool // set before Pebble opens the store
+}
+
+// openWitness returns the writer of the witness file. Its errors fail the engine.
+func (g *guardFS) openWitness() *witness.File {
+	dir := g.e.dir
+	syncDir := func() error {
+		return g.change("sync the directory of", g.PathJoin(dir, witness.FileName), func() error { return disk.SyncDir(g, dir) })
+	}
+	return witness.New(g, dir, syncDir, func(err error) { g.e.fail(fmt.Errorf("%w: %w", ErrFailStop, err)) })
+}
+
+// release precedes the deletion or reuse of a file.
+func (g *guardFS) release(path string) {
+	if !g.inCheckpoint(path) {
+		g.witness.Release(path)
+	}
 }
 
 // frozen reports whether nothing may reach the disk any more.
 func (g *guardFS) frozen() bool { return g.e.failed.Load() != nil }
 
-// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (witness.go)
+// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (package witness)
 // or the format that a new table requires.
 func vital(g vfs.FS, name string) bool {
 	base := g.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.HasPrefix(base, witnessFile) || strings.HasPrefix(base, formatFile) ||
+		strings.HasPrefix(base, witness.FileName) || strings.HasPrefix(base, formatFile) ||
 		isManifestCopy(base) || strings.HasPrefix(base, entryCopyFile)
 }
 
@@ -168,7 +186,9 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 	if err := dir.Sync(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	g.witness.recordMarker(g.PathBase(name))
+	if g.witness.RecordMarker(g.PathBase(name)) && g.opened.Load() { // Open syncs once, at its end
+		g.witness.Sync()
+	}
 	return f, nil
 }
 
@@ -179,7 +199,7 @@ func (g *guardFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 
 // ReuseForWrite implements vfs.FS.
 func (g *guardFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	g.witness.release(oldname)
+	g.release(oldname)
 	return g.file(newname, func() (vfs.File, error) { return g.FS.ReuseForWrite(oldname, newname, c) })
 }
 
@@ -194,7 +214,7 @@ func (g *guardFS) OpenDir(name string) (vfs.File, error) {
 
 // Remove implements vfs.FS.
 func (g *guardFS) Remove(name string) error {
-	g.witness.release(name)
+	g.release(name)
 	if g.frozen() {
 		return nil
 	}
@@ -318,9 +338,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	if f.state != nil && full {
 		f.state.synced.Store(written)
 		if f.log {
-			f.g.witness.record(subject{logMagic, f.state.number}, written)
+			f.g.witness.Record(witness.OfLog(f.state.number), written)
 		} else {
-			f.g.witness.recordManifest(f.state.number, written)
+			f.g.witness.RecordManifest(f.state.number, written)
 		}
 	}
 	return nil

@@ -404,7 +404,7 @@ func TestAnUnreadableSectorIsDamage(t *testing.T) {
 func TestAScrubVerifiesTheManifest(t *testing.T) {
 	fs := disk.Crashable()
 	e := layered(t, fs)
-	number, _ := e.fs.witness.manifest()
+	number, _ := e.fs.witness.Manifest()
 	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, storefile.ManifestName(number)), 0.5))
 	scrubbed(t, e)
 	if damage := must(e.Integrity.Examine(t.Context())); len(damage) != 1 || !damage[0].System {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -32,7 +33,7 @@ type inspection struct {
 	fs     vfs.FS   // the guardFS
 	names  []string // of the directory, sorted
 	desc   *pebble.DBDesc
-	values witnessed // of the witness file; the checks bring them up to date
+	values witness.Values // of the witness file; the checks bring them up to date
 
 	manifest []byte // the content of the current one
 	firstLog uint64 // older WALs are obsolete
@@ -46,21 +47,21 @@ type fix struct {
 }
 
 // inspect returns ErrCorrupt if a store is damaged or incomplete, and otherwise what its witness file is to say.
-func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
+func inspect(o *Options, p *pebble.Options) (_ witness.Values, err error) {
 	in := &inspection{Options: o, fs: p.FS}
 	if in.names, err = in.fs.List(o.Dir); err != nil {
 		return nil, fmt.Errorf("storage: %w", err)
 	}
 	slices.Sort(in.names)
-	records, err := in.read(witnessFile)
+	records, err := in.read(witness.FileName)
 	if err != nil && !errors.Is(err, storeapi.ErrCorrupt) {
 		return nil, err
 	}
-	in.values = decodeWitnessFile(records)
+	in.values = witness.Decode(records)
 	if !slices.ContainsFunc(in.names, followsFirstMarker) {
 		return in.begin()
 	}
-	unwitnessed, exact := in.values.newestManifest() == 0, in.values[subject{magic: formatMagic}] > 0
+	unwitnessed, exact := in.values.NewestManifest() == 0, in.values[witness.Format] > 0
 	if err := in.checkFormat(); err != nil {
 		return nil, err
 	}
@@ -78,7 +79,7 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 	}
 	if unwitnessed && in.desc.OptionsFilename != "" && !o.Still {
 		o.Logger.Warn("storage: the witness file is missing or damaged, so this start cannot verify that the commit log "+
-			"is complete; writing the file again", "file", in.path(witnessFile))
+			"is complete; writing the file again", "file", in.path(witness.FileName))
 	}
 	for _, f := range in.fixes {
 		o.Logger.Warn("storage: a file is missing, damaged or outdated; writing it again, with no loss of data",
@@ -92,13 +93,13 @@ func inspect(o *Options, p *pebble.Options) (_ witnessed, err error) {
 
 // followsFirstMarker reports whether a file proves that the directory has had a durable manifest marker.
 func followsFirstMarker(name string) bool {
-	_, logOrManifest := subjectOf(name)
-	return logOrManifest && name != storefile.ManifestName(1) || storefile.IsData(name) || name == witnessFile || name == sealKeeperFile ||
+	_, logOrManifest := witness.SubjectOf(name)
+	return logOrManifest && name != storefile.ManifestName(1) || storefile.IsData(name) || name == witness.FileName || name == sealKeeperFile ||
 		strings.HasPrefix(name, "marker.") || strings.HasPrefix(name, "OPTIONS-")
 }
 
 // begin prepares a directory that is new, or whose first start crashed before it could store anything.
-func (in *inspection) begin() (witnessed, error) {
+func (in *inspection) begin() (witness.Values, error) {
 	for _, sibling := range in.Siblings {
 		dir := in.fs.PathJoin(in.fs.PathDir(in.Dir), sibling)
 		if info, err := in.fs.Stat(dir); err == nil && !info.IsDir() {
@@ -113,7 +114,7 @@ func (in *inspection) begin() (witnessed, error) {
 		}
 	}
 	format, err := checkFormat(in.fs, in.Dir)
-	return witnessed{{magic: formatMagic}: int64(format)}, err
+	return witness.Values{witness.Format: int64(format)}, err
 }
 
 func (in *inspection) path(name string) string { return in.fs.PathJoin(in.Dir, name) }
@@ -139,10 +140,10 @@ func (in *inspection) read(name string) ([]byte, error) {
 }
 
 // newest returns the highest number among the directory's WALs or manifests, or 0.
-func (in *inspection) newest(magic string) (number uint64) {
+func (in *inspection) newest(isWanted func(witness.Subject) bool) (number uint64) {
 	for _, name := range in.names {
-		if s, ok := subjectOf(name); ok && s.magic == magic {
-			number = max(number, s.number)
+		if s, ok := witness.SubjectOf(name); ok && isWanted(s) {
+			number = max(number, s.Number)
 		}
 	}
 	return number
@@ -150,13 +151,13 @@ func (in *inspection) newest(magic string) (number uint64) {
 
 // checkFormat comes first, because the other checks may misread the directory of a newer release.
 func (in *inspection) checkFormat() error {
-	s, version := subject{magic: formatMagic}, 0
+	s, version := witness.Format, 0
 	text, err := in.read(formatFile)
 	if err == nil {
 		version, err = checkVersion(in.path(formatFile), text)
 	}
 	if known := int(in.values[s]); version < known && (err == nil || errors.Is(err, storeapi.ErrCorrupt)) {
-		version, err = checkVersion(in.path(witnessFile), fmt.Append(nil, formatPrefix, known))
+		version, err = checkVersion(in.path(witness.FileName), fmt.Append(nil, formatPrefix, known))
 		in.fixes = append(in.fixes, fix{formatFile, func() error { return writeFormat(in.fs, in.Dir, known) }})
 	}
 	in.values[s] = int64(version)
@@ -169,12 +170,12 @@ func (in *inspection) checkManifest(exact bool) error {
 	marked, _ := storefile.ManifestNumber(in.fs.PathBase(in.desc.ManifestFilename)) // 0 without a marker
 	number := marked
 	if exact {
-		number = max(marked, in.values.newestManifest())
+		number = max(marked, in.values.NewestManifest())
 	}
-	if number == 0 || number != marked && number < in.newest(manifestMagic) {
+	if number == 0 || number != marked && number < in.newest(witness.Subject.IsManifest) {
 		return in.corrupt("marker."+manifestMarker+".*", "is missing or outdated, so the current manifest is unknown")
 	}
-	current, name := subject{manifestMagic, number}, storefile.ManifestName(number)
+	current, name := witness.OfManifest(number), storefile.ManifestName(number)
 	if number != marked {
 		in.fixMarker(manifestMarker, name)
 	}
@@ -188,8 +189,8 @@ func (in *inspection) checkManifest(exact bool) error {
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(in.values, func(s subject, _ int64) bool {
-		return s.magic == manifestMagic || s.magic == logMagic && s.number < in.firstLog
+	maps.DeleteFunc(in.values, func(s witness.Subject, _ int64) bool {
+		return s.IsManifest() || s.IsLog() && s.Number < in.firstLog
 	})
 	in.values[current] = synced
 	return nil
@@ -200,7 +201,7 @@ func (in *inspection) readManifest(name string, synced int64) (_ int64, err erro
 	if in.manifest, err = in.read(name); err != nil {
 		return synced, err
 	}
-	if in.newest(logMagic) == 0 { // a clean stop or a checkpoint, which tear nothing
+	if in.newest(witness.Subject.IsLog) == 0 { // a clean stop or a checkpoint, which tear nothing
 		synced = max(synced, int64(len(in.manifest)))
 	}
 	var end int64
@@ -219,15 +220,15 @@ func (in *inspection) endsEarly(name string, end, synced int64) error {
 func (in *inspection) checkLogs() error {
 	logs := maps.Clone(in.values)
 	for _, name := range in.names {
-		if s, ok := subjectOf(name); ok {
+		if s, ok := witness.SubjectOf(name); ok {
 			logs[s] = in.values[s]
 		}
 	}
-	for _, s := range logs.subjects() {
-		if s.magic != logMagic || s.number < in.firstLog {
+	for _, s := range logs.Subjects() {
+		if !s.IsLog() || s.Number < in.firstLog {
 			continue
 		}
-		name := fmt.Sprintf("%06d.log", s.number)
+		name := fmt.Sprintf("%06d.log", s.Number)
 		synced, err := in.checkLog(name, s)
 		if in.rescue != nil && errors.Is(err, storeapi.ErrCorrupt) {
 			err = in.rescueLog(name, s, synced, err)
@@ -240,14 +241,14 @@ func (in *inspection) checkLogs() error {
 }
 
 // checkLog checks one WAL, and returns how many of its bytes count as synced.
-func (in *inspection) checkLog(name string, s subject) (synced int64, _ error) {
+func (in *inspection) checkLog(name string, s witness.Subject) (synced int64, _ error) {
 	b, err := in.read(name)
 	if err != nil {
 		return max(in.values[s], wal.MinBytes), err
 	}
-	end := wal.End(b, uint32(s.number))
-	synced = max(in.values[s], furthestWitness(b[end:], s.number))
-	if in.rescue != nil && synced <= int64(end) && s.number < in.newest(logMagic) && end == wal.RecordsEnd(b, uint32(s.number)) {
+	end := wal.End(b, uint32(s.Number))
+	synced = max(in.values[s], witness.Furthest(b[end:], s.Number))
+	if in.rescue != nil && synced <= int64(end) && s.Number < in.newest(witness.Subject.IsLog) && end == wal.RecordsEnd(b, uint32(s.Number)) {
 		synced = int64(len(b)) // it has no trailer, and Pebble accepts a torn end only in the last WAL
 	}
 	if synced > int64(end) {
@@ -257,19 +258,19 @@ func (in *inspection) checkLog(name string, s subject) (synced int64, _ error) {
 }
 
 // rescueLog replaces a damaged WAL by its sound records.
-func (in *inspection) rescueLog(name string, s subject, synced int64, why error) error {
+func (in *inspection) rescueLog(name string, s witness.Subject, synced int64, why error) error {
 	b, err := storefile.ReadSectors(in.fs, in.path(name))
 	if err != nil {
 		return fmt.Errorf("storage: read %s: %w", in.path(name), err)
 	}
-	sound, lost := wal.Salvage(b, uint32(s.number), int(max(synced, furthestWitness(b, s.number))))
+	sound, lost := wal.Salvage(b, uint32(s.Number), int(max(synced, witness.Furthest(b, s.Number))))
 	in.values[s] = int64(len(sound))
 	return in.rescue.replace(in.path(name), sound, why, lost)
 }
 
 // checkFormatMarker checks Pebble's format version. A first start writes it before the OPTIONS file.
 func (in *inspection) checkFormatMarker() error {
-	s := subject{magic: pebbleMagic}
+	s := witness.PebbleFormat
 	switch version := int64(in.desc.FormatMajorVersion); {
 	case version < in.values[s]:
 		in.fixMarker(formatMarker, pebble.FormatMajorVersion(in.values[s]).String())

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -85,17 +86,17 @@ func TestACommitCostsOneSyncAndTheWitnessFileIsBounded(t *testing.T) {
 	var syncs atomic.Int64
 	mem := disk.Crashable()
 	e := openTest(t, disk.Watch(mem, func(op disk.Op) error {
-		syncs.Add(int64(b2i(op.Kind == "sync" && op.Phase == disk.Before && strings.Contains(op.Name, witnessFile))))
+		syncs.Add(int64(b2i(op.Kind == "sync" && op.Phase == disk.Before && strings.Contains(op.Name, witness.FileName))))
 		return nil
 	}))
-	e.fs.witness.writing.Lock()
-	e.fs.witness.records = maxWitnessRecords - 50
-	e.fs.witness.writing.Unlock()
+	for n := len(readFile(t, mem, "data/"+witness.FileName)) / witness.RecordBytes; n < witness.MaxRecords-50; n++ {
+		e.fs.witness.Record(witness.OfLog(0), int64(n+1)) // no log has this number
+	}
 	syncs.Store(0)
 	for i := range 100 {
 		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
 	}
-	if records := len(readFile(t, mem, "data/"+witnessFile)) / witnessBytes; syncs.Load() != 1 || records > 70 {
+	if records := len(readFile(t, mem, "data/"+witness.FileName)) / witness.RecordBytes; syncs.Load() != 1 || records > 70 {
 		t.Errorf("the witness file has %d records after %d syncs, want it replaced once", records, syncs.Load())
 	}
 	killed, log := afterKill(mem), e.log.Load().log.name
@@ -109,20 +110,20 @@ func TestAnOutdatedWitnessFileGivesNoFalseAlarm(t *testing.T) {
 	for i := range 3 {
 		e := openTest(t, fs)
 		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
-		copies = append(copies, readFile(t, fs, "data/"+witnessFile))
+		copies = append(copies, readFile(t, fs, "data/"+witness.FileName))
 		check(t, e.Close())
 	}
-	unmarked := appendWitness(nil, subject{manifestMagic, 999}, 50) // as release 0.6 may leave it
+	unmarked := witness.AppendRecord(nil, witness.OfManifest(999), 50) // as release 0.6 may leave it
 	for _, records := range append(copies, unmarked) {
 		clone := afterKill(fs)
-		writeFile(t, clone, "data/"+witnessFile, records)
+		writeFile(t, clone, "data/"+witness.FileName, records)
 		wantAnswer(t, clone, 3)
 	}
 }
 
 func TestWithoutAWitnessAMissingFileIsRefused(t *testing.T) {
 	base, _ := generations(t)
-	check(t, errors.Join(base.Remove("data/"+witnessFile), disk.SyncDir(base, "data")))
+	check(t, errors.Join(base.Remove("data/"+witness.FileName), disk.SyncDir(base, "data")))
 	for _, prefix := range []string{"marker.manifest", "marker.format-version", "MANIFEST-", formatFile} {
 		fs := afterKill(base)
 		check(t, fs.Remove(named(t, fs, prefix)))

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 )
 
 // A log that ends in bytes that are no record was torn by the crash, or corrupted where it had been synced: then what
@@ -35,8 +36,8 @@ func (s *syncer) witnessSync() {
 	if s.witnessed.Swap(synced) == synced {
 		return
 	}
-	var buf [witnessBytes]byte
-	if err := s.db.LogData(appendWitness(buf[:0], subject{logMagic, state.number}, synced), pebble.NoSync); err != nil {
+	var buf [witness.RecordBytes]byte
+	if err := s.db.LogData(witness.AppendRecord(buf[:0], witness.OfLog(state.number), synced), pebble.NoSync); err != nil {
 		s.logger.Warn("storage: cannot record the synced position in the commit log", "err", err)
 	}
 }
@@ -45,7 +46,7 @@ func (s *syncer) witnessSync() {
 // memtable, to write over; but it never writes over those of an earlier process, only removes them, at its start. The manifest's edit that made them
 // superfluous is synced, and witnessed (guardFS.Remove). A log that comes back in a power loss is an old one, which Pebble removes, or the last, which is empty.
 func (e *Engine) removeLogs() error {
-	e.fs.witness.releaseLogs()
+	e.fs.witness.ReleaseLogs()
 	names, err := e.fs.List(e.dir)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 )
 
 // logOf gives the newest log that a few writes leave, and its number.
@@ -47,29 +48,9 @@ func TestLogTail(t *testing.T) {
 	}
 	for cut := range 64 { // torn: never corruption
 		torn := b[:len(b)-cut]
-		if end := wal.RecordsEnd(torn, uint32(number)); furthestWitness(torn[end:], number) > int64(end) {
+		if end := wal.RecordsEnd(torn, uint32(number)); witness.Furthest(torn[end:], number) > int64(end) {
 			t.Errorf("a log without its last %d bytes is called corrupt", cut)
 		}
-	}
-}
-
-func TestWitness(t *testing.T) {
-	var b []byte
-	b = append(b, "junk "+logMagic...)
-	b = appendWitness(b, subject{logMagic, 7}, 100)
-	b = append(appendWitness(b, subject{logMagic, 8}, 900), logMagic...)
-	b = appendWitness(b, subject{logMagic, 7}, 300)
-	b = appendWitness(b, subject{logMagic, 7}, 200)
-	if got := furthestWitness(b, 7); got != 300 {
-		t.Errorf("got %d", got)
-	}
-	flipped := bytes.Clone(b)
-	flipped[bytes.LastIndex(b, appendWitness(nil, subject{logMagic, 7}, 300))+20] ^= 1
-	if got := furthestWitness(flipped, 7); got != 200 {
-		t.Errorf("a flipped witness counts: %d", got)
-	}
-	if got := furthestWitness(b, 9); got != 0 {
-		t.Errorf("another log's witness counts: %d", got)
 	}
 }
 
@@ -78,13 +59,13 @@ func FuzzLogTail(f *testing.F) {
 	b, number := logOf(f)
 	f.Add(b[:200], uint32(number))
 	f.Add(b[len(b)-300:], uint32(number))
-	f.Add(appendWitness(nil, subject{logMagic, 3}, 1<<62), uint32(3))
+	f.Add(witness.AppendRecord(nil, witness.OfLog(3), 1<<62), uint32(3))
 	f.Add(make([]byte, 40), uint32(0))
 	f.Fuzz(func(t *testing.T, b []byte, number uint32) {
 		if end := wal.RecordsEnd(b, number); end < 0 || end > len(b) {
 			t.Errorf("end at %d of %d", end, len(b))
 		}
-		furthestWitness(b, uint64(number))
+		witness.Furthest(b, uint64(number))
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -161,7 +162,7 @@ func flipBit(b []byte, i int) []byte {
 func TestDamagedManifestWitness(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	base, want := generations(t)
-	path := named(t, base, witnessFile)
+	path := named(t, base, witness.FileName)
 	sound := readFile(t, base, path)
 	for i := range sound {
 		for _, damaged := range [][]byte{flipBit(sound, i), sound[:i]} {
@@ -171,20 +172,5 @@ func TestDamagedManifestWitness(t *testing.T) {
 				t.Errorf("byte %d: refused %v, %v, want %v", i, refused, got, want)
 			}
 		}
-	}
-}
-
-func TestManifestWitnesses(t *testing.T) {
-	var b []byte
-	b = appendWitness(b, subject{manifestMagic, 7}, 100)
-	b = appendWitness(b, subject{manifestMagic, 7}, 300)
-	b = appendWitness(b, subject{manifestMagic, 8}, 900)
-	for number, want := range map[uint64]int64{7: 300, 8: 900, 9: 0} {
-		if got := decodeWitnessFile(b)[subject{manifestMagic, number}]; got != want {
-			t.Errorf("manifest %d: %d, want %d", number, got, want)
-		}
-	}
-	if got := decodeWitnessFile(b[:len(b)-1])[subject{manifestMagic, 8}]; got != 0 {
-		t.Errorf("a torn witness counts: %d", got)
 	}
 }

@@ -68,7 +68,7 @@ func (in *inspection) refreshManifestCopy() error {
 	if in.CopyManifest = in.CopyManifest || slices.ContainsFunc(in.names, isManifestCopy); !in.CopyManifest {
 		return nil
 	}
-	current := manifestCopyName(in.values.newestManifest())
+	current := manifestCopyName(in.values.NewestManifest())
 	if b, err := in.read(current); err != nil || !bytes.Equal(b, in.manifest) {
 		if err := storefile.WriteWhole(in.FS, in.path(current), in.manifest); err != nil {
 			return err

@@ -41,7 +41,7 @@ func newKilledStore(t *testing.T) killedStore {
 		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", wal.BlockBytes/2)))
 	}
 	check(t, e.PutSystem(storeapi.Pair{Key: "schema/2", Value: []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
-	manifest, _ := e.fs.witness.manifest()
+	manifest, _ := e.fs.witness.Manifest()
 	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, storefile.ManifestName(manifest))}
 	for _, f := range must(e.files()) {
 		if keys.TableOf(f.Smallest.UserKey) == 0 {
@@ -100,7 +100,7 @@ func TestRescueLosesOnlyWhatIsDamaged(t *testing.T) {
 		"a bit of a row":    {sound.log, xorText("row b", 4), "a c old", 100, []Span{{testTable, token, token}}},
 		"a byte of a row":   {sound.log, xorText("row a", 0xFF), "b c old", 100, whole},
 		"the last commit":   {sound.log, xorText("second", 1), "a b c old", 100, nil},
-		"a witness":         {sound.log, xorText(logMagic, 0xFF), "a b c old", 100, nil},
+		"a witness":         {sound.log, xorText("nodedbW1", 0xFF), "a b c old", 100, nil},
 		"a truncated log":   {sound.log, func(b []byte) []byte { return b[:wal.BlockBytes] }, "a old", 100, whole},
 		"no log":            {sound.log, gone, "old", 100, whole},
 		"the manifest":      {sound.manifest, xorMiddle, "a b c old", 100, nil},

@@ -95,7 +95,7 @@ type ScrubStep = func(so *Scrubbed, bytes int) error
 // DataFiles returns the numbers of all SSTables and blob files, and of the manifest, oldest first.
 func (in *Integrity) DataFiles() ([]uint64, error) {
 	files, err := in.files()
-	manifest, _ := in.fs.witness.manifest()
+	manifest, _ := in.fs.witness.Manifest()
 	return slices.Sorted(slices.Values(slices.Concat(numbersOf(files), allBlobs(files), []uint64{manifest}))), err
 }
 
@@ -119,7 +119,7 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 		_, found := slices.BinarySearch(numbers, number)
 		return !found
 	}
-	if manifest, synced := in.fs.witness.manifest(); !skipped(manifest) {
+	if manifest, synced := in.fs.witness.Manifest(); !skipped(manifest) {
 		if d := in.scrubManifest(manifest, synced); d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
@@ -181,7 +181,7 @@ func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
 	if end, _ := storefile.ScanManifest(b); err == nil && end < synced {
 		err = fmt.Errorf("it has no valid record at byte %d, yet %d bytes were synced", end, synced)
 	}
-	if current, _ := in.fs.witness.manifest(); err == nil || current != number {
+	if current, _ := in.fs.witness.Manifest(); err == nil || current != number {
 		return nil
 	}
 	return &Damage{File: path, Why: err, System: true, HasSystem: true}
