@@ -49,7 +49,7 @@ func (g *guardFS) openSharedBlob(number uint64) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g.e.slow.watchReads(path, f), nil
+	return g.e.slow.WatchReads(path, f), nil
 }
 
 // blobNumber returns the number of a blob file, if a path names one in the store's directory.

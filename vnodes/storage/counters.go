@@ -59,7 +59,7 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 		"Bytes of partition tombstones, range tombstones and static columns decoded by reads.", &c.headerBytes)
 	r.GaugeFunc("nodedb_storage_header_cache_bytes", "Size of the cache of partitions with many range tombstones.",
 		func() float64 { return float64(e.headers.bytes.Load()) })
-	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.slow)
+	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.Slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.Indexes.building()) })
 	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)
 }

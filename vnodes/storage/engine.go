@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/stall"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -133,7 +134,7 @@ type Engine struct {
 	cache *pebble.Cache
 
 	sweeps atomic.Int32 // under way: only then do writers look for runs (run.go)
-	slow   slowDisk
+	slow   stall.Detector
 	rows   *rowCache // nil: none
 
 	// The parts, each with its own state and goroutines (core.go).
@@ -175,7 +176,7 @@ func Open(o Options) (*Engine, error) {
 		},
 	}
 	e.active.Store(1)
-	e.slow.start(o.Logger)
+	e.slow.Start(o.Logger)
 	e.memTable, e.shares = o.memTable, o.shares
 	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, o.shares.HeaderCache)
 	e.tables.Store(&tableSet{})

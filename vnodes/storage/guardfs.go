@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -298,9 +299,9 @@ func (f *guardFile) write(p []byte) (int, error) {
 		}
 		f.ahead.Reach(f.File, f.written.Load()+int64(len(p)))
 	}
-	call := f.g.e.slow.begin(f)
+	call := f.g.e.slow.Begin(&f.name, !f.vital)
 	n, err := f.File.Write(p)
-	f.g.e.slow.end(call)
+	f.g.e.slow.End(call)
 	f.written.Add(int64(n))
 	return n, err
 }
@@ -325,9 +326,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	}
 	err := point.Hit()
 	if err == nil {
-		call := f.g.e.slow.begin(f)
+		call := f.g.e.slow.Begin(&f.name, !f.vital)
 		err = do()
-		if took := f.g.e.slow.end(call); f.log && full && f.g.e.mode == SyncBatch {
+		if took := f.g.e.slow.End(call); f.log && full && f.g.e.mode == SyncBatch {
 			f.g.e.jobs.Scheduler().Synced(took)
 		}
 	}
@@ -420,5 +421,12 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
 		return f, err
 	}
-	return g.e.direct.Share(number, g.e.slow.watchReads(name, f)), nil
+	return g.e.direct.Share(number, g.e.slow.WatchReads(name, f)), nil
 }
+
+// SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
+// goroutine must call it, with DiskSamplePause between the calls.
+func (e *Engine) SampleDisk() storeapi.DiskState { return e.slow.Sample() }
+
+// ProbeDisk writes, syncs and reads a file in a directory at intervals, until ctx ends.
+func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) { e.slow.Probe(ctx, fs, dir) }

@@ -52,7 +52,7 @@ func watchedDisk(t *testing.T, test func(*testing.T, *Engine, *delayedFS, *bytes
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		e := &Engine{}
-		e.slow.start(slog.New(slog.NewTextHandler(&log, nil)))
+		e.slow.Start(slog.New(slog.NewTextHandler(&log, nil)))
 		t.Cleanup(func() { time.Sleep(time.Hour) }) // the delayed calls end
 		test(t, e, &delayedFS{FS: disk.Crashable()}, &log)
 	})
@@ -82,8 +82,8 @@ func TestSlowDiskIsTold(t *testing.T) {
 			t.Errorf("during the sync: %+v", got)
 		}
 		check(t, <-synced)
-		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "took=12s") || e.slow.slow.Load() != 1 {
-			t.Errorf("the log says %q, and %d are counted", text, e.slow.slow.Load())
+		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "took=12s") || e.slow.Slow.Load() != 1 {
+			t.Errorf("the log says %q, and %d are counted", text, e.slow.Slow.Load())
 		}
 	})
 }
@@ -117,7 +117,7 @@ func TestStallThatReturnsLastsLonger(t *testing.T) {
 		go e.ProbeDisk(t.Context(), fs, "")
 		for i, want := range []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second, 10 * time.Second} {
 			if i == 3 {
-				time.Sleep(relapseWithin)
+				time.Sleep(10 * time.Minute)
 			}
 			fs.sync.Store(int64(2 * time.Second))
 			sampleUntil(e, true, storeapi.DiskSamplePause)

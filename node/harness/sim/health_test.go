@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/stall"
 )
 
 const (
@@ -32,7 +32,7 @@ type diskHang struct {
 
 // hang holds the disk's probe, and the files with further suffixes.
 func (d *simDisk) hang(suffixes ...string) {
-	d.hung.Store(&diskHang{append(suffixes, storage.ProbeFile), make(chan struct{})})
+	d.hung.Store(&diskHang{append(suffixes, stall.ProbeFile), make(chan struct{})})
 }
 
 func (d *simDisk) endHang() {

@@ -1,4 +1,4 @@
-package storage
+package stall
 
 import (
 	"context"
@@ -22,18 +22,18 @@ const (
 	maxProbeBytes = 2048
 )
 
-// diskProbe gives SampleDisk calls to look at while the node is idle, or avoided.
+// diskProbe gives Sample calls to look at while the node is idle, or avoided.
 type diskProbe struct {
-	disk *slowDisk
+	disk *Detector
 	fs   disk.FS
 	name string
 	file vfs.File // nil: the next probe creates it
 	size int64
 }
 
-// ProbeDisk writes, syncs and reads a file in a directory at intervals, until ctx ends.
-func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) {
-	p := &diskProbe{disk: &e.slow, fs: fs, name: fs.PathJoin(dir, ProbeFile)}
+// Probe writes, syncs and reads a file in a directory at intervals, until ctx ends.
+func (s *Detector) Probe(ctx context.Context, fs disk.FS, dir string) {
+	p := &diskProbe{disk: s, fs: fs, name: fs.PathJoin(dir, ProbeFile)}
 	defer p.close()
 	background.Loop(ctx, background.Job{Name: "disk_probe", Control: true, Pause: probePause, Step: p.step})
 }
@@ -54,7 +54,7 @@ func (p *diskProbe) step(_ context.Context, run *background.Run) error {
 }
 
 func (p *diskProbe) probe() error {
-	defer p.disk.end(p.disk.watch(&p.name, false))
+	defer p.disk.End(p.disk.Begin(&p.name, false))
 	if p.file == nil {
 		f, err := p.fs.Create(p.name, vfs.WriteCategoryUnspecified)
 		if err != nil {

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package storage
+package stall
 
 import "github.com/cockroachdb/pebble/v2/vfs"
 

@@ -1,4 +1,6 @@
-package storage
+// Package stall times the store's reads, writes and syncs, and decides whether the disk is stalled. Start reading at
+// Detector.
+package stall
 
 import (
 	"log/slog"
@@ -28,15 +30,15 @@ const (
 	relapseWithin            = 10 * time.Minute
 )
 
-// slowDisk watches the store's reads, writes and syncs, and decides whether the disk is stalled. Pebble's own watch
+// Detector watches the store's reads, writes and syncs, and decides whether the disk is stalled. Pebble's own watch
 // costs a goroutine for each file, and does not see reads.
 //
 // A call's age is counted in samples, and not in time. A process without CPU takes no samples, so its calls do not age.
-type slowDisk struct {
+type Detector struct {
 	logger *slog.Logger
 	opened time.Time
-	calls  [slowCalls]diskCall
-	slow   atomic.Uint64 // slow calls that have ended
+	calls  [slowCalls]Call
+	Slow   atomic.Uint64 // counts the slow calls that have ended
 
 	// These belong to the goroutine that samples.
 	sampled   time.Time
@@ -47,8 +49,8 @@ type slowDisk struct {
 	recovered time.Time
 }
 
-// diskCall is a read, write or sync in progress.
-type diskCall struct {
+// Call is a read, write or sync in progress.
+type Call struct {
 	since atomic.Int64 // after opened, ns; 0: none
 	file  atomic.Pointer[string]
 	bulk  atomic.Bool // a flush or compaction writes, so no request waits for the call
@@ -60,13 +62,12 @@ type diskCall struct {
 	_ [24]byte // keeps concurrent reads off each other's cache lines
 }
 
-func (s *slowDisk) start(logger *slog.Logger) { s.logger, s.opened = logger, time.Now() }
+// Start precedes all other calls.
+func (s *Detector) Start(logger *slog.Logger) { s.logger, s.opened = logger, time.Now() }
 
-// begin notes a write or sync.
-func (s *slowDisk) begin(f *guardFile) *diskCall { return s.watch(&f.name, !f.vital) }
-
-// watch notes a call. It returns nil if there are too many to watch.
-func (s *slowDisk) watch(file *string, bulk bool) *diskCall {
+// Begin notes a call, which End must follow. bulk says that no request waits for it. Begin returns nil if there are too
+// many calls to watch.
+func (s *Detector) Begin(file *string, bulk bool) *Call {
 	now := s.now()
 	for i := range int64(slowCalls) {
 		if c := &s.calls[(now+i)%slowCalls]; c.since.Load() == 0 && c.since.CompareAndSwap(0, now) {
@@ -78,27 +79,24 @@ func (s *slowDisk) watch(file *string, bulk bool) *diskCall {
 	return nil
 }
 
-// end returns the duration of a call, or 0 if it was not watched. It logs a call that took long.
-func (s *slowDisk) end(c *diskCall) (took time.Duration) {
+// End returns the duration of a call, or 0 if it was not watched. It logs a call that took long.
+func (s *Detector) End(c *Call) (took time.Duration) {
 	if c == nil {
 		return 0
 	}
 	file := c.file.Load()
 	if took = time.Duration(s.now() - c.since.Swap(0)); took >= slowDiskAfter {
-		s.slow.Add(1)
+		s.Slow.Add(1)
 		s.logger.Warn("storage: slow disk", "file", *file, "took", took.Round(time.Millisecond))
 	}
 	return took
 }
 
 // now is never 0.
-func (s *slowDisk) now() int64 { return int64(time.Since(s.opened)) + 1 }
+func (s *Detector) now() int64 { return int64(time.Since(s.opened)) + 1 }
 
-// SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
-// goroutine must call it, with DiskSamplePause between the calls.
-func (e *Engine) SampleDisk() storeapi.DiskState { return e.slow.sample() }
-
-func (s *slowDisk) sample() (state storeapi.DiskState) {
+// Sample judges the disk by the calls in progress. Only one goroutine may call it.
+func (s *Detector) Sample() (state storeapi.DiskState) {
 	s.yieldToCalls()
 	starved := time.Since(s.sampled) > storeapi.DiskSamplePause*3/2
 	s.sampled = time.Now()
@@ -127,7 +125,7 @@ func (s *slowDisk) sample() (state storeapi.DiskState) {
 
 // yieldToCalls queues behind the goroutines whose calls have returned, and which only wait for a processor. A timer
 // wakes the sampler ahead of them.
-func (s *slowDisk) yieldToCalls() {
+func (s *Detector) yieldToCalls() {
 	for i := range s.calls {
 		if since := s.calls[i].since.Load(); since != 0 && since == s.calls[i].seen {
 			runtime.Gosched()
@@ -137,7 +135,7 @@ func (s *slowDisk) yieldToCalls() {
 }
 
 // judge records a sample. oldest is the number of samples that have found its oldest slow call, or 0.
-func (s *slowDisk) judge(oldest int) {
+func (s *Detector) judge(oldest int) {
 	s.history = (s.history<<1 | (1<<min(oldest, windowSamples) - 1)) & (1<<windowSamples - 1)
 	if oldest > 0 {
 		s.lastSlow = s.sampled
@@ -156,14 +154,15 @@ func (s *slowDisk) judge(oldest int) {
 // watchedReads is an SSTable or blob file that requests read.
 type watchedReads struct {
 	vfs.File
-	disk *slowDisk
+	disk *Detector
 	name string
 }
 
-func (s *slowDisk) watchReads(name string, f vfs.File) vfs.File { return &watchedReads{f, s, name} }
+// WatchReads returns a file whose reads are watched.
+func (s *Detector) WatchReads(name string, f vfs.File) vfs.File { return &watchedReads{f, s, name} }
 
 // ReadAt implements vfs.File.
 func (f *watchedReads) ReadAt(p []byte, offset int64) (int, error) {
-	defer f.disk.end(f.disk.watch(&f.name, false))
+	defer f.disk.End(f.disk.Begin(&f.name, false))
 	return f.File.ReadAt(p, offset)
 }
