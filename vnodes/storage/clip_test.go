@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -217,7 +218,8 @@ func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 
 func TestHeaderCacheIsBounded(t *testing.T) {
 	c := headerCache{limit: maxHeaderCacheBytes}
-	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: int(maxHeaderCacheBytes / 5)}}}
+	large := &seekableHeader{ranges: rangetree.New([]row.RangeDeletion{{Timestamp: 1}})}
+	large.rest.Static = make(row.View, int(maxHeaderCacheBytes/5)-large.ranges.Memory())
 	m := rangeDeletes("", 1, evenKeys(100)...)
 	var prefix []byte
 	for i := range 20 {

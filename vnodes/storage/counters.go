@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 )
 
 // counters are the engine's figures.
@@ -18,10 +19,10 @@ type counters struct {
 	stalls                                             metrics.Counter
 }
 
-func (c *counters) addHeaderCost(cost headerCost) {
-	if cost.bytes > 0 {
-		c.rangeTombstones.Add(uint64(cost.ranges))
-		c.headerBytes.Add(uint64(cost.bytes))
+func (c *counters) addHeaderCost(cost rangetree.Cost) {
+	if cost.Bytes > 0 {
+		c.rangeTombstones.Add(uint64(cost.Ranges))
+		c.headerBytes.Add(uint64(cost.Bytes))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 )
 
 const (
@@ -28,7 +29,7 @@ var (
 	// maxHeaderCacheBytes has room for two headers of the largest size. The cache takes at most an eighth of the memory.
 	maxHeaderCacheBytes = sizes.Vary[int64]("storage.maxHeaderCacheBytes", 4*limits.Row, 2<<10)
 	// minCachedRanges is the number of range tombstones from which a header is cached.
-	minCachedRanges = 2 * leafRanges
+	minCachedRanges = 2 * rangetree.LeafRanges
 	// minCachedOperandBytes is the size of replaced tombstones from which a small header is cached.
 	minCachedOperandBytes = sizes.Vary("storage.minCachedOperandBytes", 4<<10, 0)
 	// maxPendingBytes bounds the writes that wait for an entry's next read. Beyond it, the entry is dropped.
@@ -72,12 +73,12 @@ type headerEntry struct {
 
 // seekableHeader is an immutable header.
 type seekableHeader struct {
-	rest   row.Header // without Ranges
-	ranges *rangeTree // may still have tombstones at or below rest.Deletion
+	rest   row.Header      // without Ranges
+	ranges *rangetree.Tree // may still have tombstones at or below rest.Deletion
 }
 
 // with returns the merge of h and some encoded headers. It aliases none of their bytes.
-func (h *seekableHeader) with(operands [][]byte, cost *headerCost) (*seekableHeader, error) {
+func (h *seekableHeader) with(operands [][]byte, cost *rangetree.Cost) (*seekableHeader, error) {
 	merged, err := row.MergeHeaders(nil, operands...)
 	if err != nil {
 		return nil, err
@@ -86,13 +87,13 @@ func (h *seekableHeader) with(operands [][]byte, cost *headerCost) (*seekableHea
 	if err != nil {
 		return nil, err
 	}
-	cost.add(len(added.Ranges), len(merged))
+	cost.Add(len(added.Ranges), len(merged))
 	next := *h
-	if next.ranges == nil || next.ranges.newest <= added.Deletion {
-		next.ranges = newRangeTree(added.Ranges)
+	if next.ranges == nil || next.ranges.Newest() <= added.Deletion {
+		next.ranges = rangetree.New(added.Ranges)
 	} else {
 		for _, r := range added.Ranges {
-			next.ranges = next.ranges.with(r, cost)
+			next.ranges = next.ranges.With(r, cost)
 		}
 	}
 	if added.Ranges = nil; added.IsEmpty() {
@@ -108,7 +109,7 @@ func (h *seekableHeader) memory() int {
 	if h.ranges == nil {
 		return len(h.rest.Static)
 	}
-	return len(h.rest.Static) + h.ranges.memory
+	return len(h.rest.Static) + h.ranges.Memory()
 }
 
 // find returns a partition's entry, or nil.
@@ -330,7 +331,7 @@ func (r *reader) openBetweenWrites(entry *headerEntry) (it lend.Iterator, pendin
 }
 
 // loadHeader reads the header under a key, which may be absent.
-func loadHeader(it lend.Iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
+func loadHeader(it lend.Iterator, key []byte, cost *rangetree.Cost) (*seekableHeader, error) {
 	header := &seekableHeader{rest: row.EmptyHeader}
 	if !it.SeekPrefixGE(key) || !bytes.Equal(it.Key(), key) {
 		return header, it.Error()

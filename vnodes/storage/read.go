@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -214,8 +215,8 @@ type reader struct {
 	// Range tombstones.
 	core       *engineCore     // nil: the read doesn't use the header cache
 	cached     *seekableHeader // nil: the cursor reads the header
-	leaf       *rangeLeaf      // of cached, whose tombstones are in header
-	cost       headerCost
+	leaf       *rangetree.Leaf // of cached, whose tombstones are in header
+	cost       rangetree.Cost
 	extraBytes int // raises byteLimit within this partition
 
 	// Where a page goes on inside its first partition: only rows in [from, to) of it are still to come; nil: no bound.
@@ -290,7 +291,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *storeapi
 	if err != nil {
 		return nil, err
 	}
-	t.tombstones.observe(spec, r.tombstones+int64(r.cost.ranges))
+	t.tombstones.observe(spec, r.tombstones+int64(r.cost.Ranges))
 	r.size.noteRead()
 	if r.stopped {
 		return r.dead.omitted.AppendTo(r.w.Finish(&r.stop)), nil

@@ -13,11 +13,6 @@ import (
 // Such a page has room for at least one byte of rows for this many bytes of range tombstones.
 const repeatedHeaderRatio = 4
 
-// headerCost is what a read has decoded of partition headers.
-type headerCost struct{ ranges, bytes int }
-
-func (c *headerCost) add(ranges, bytes int) { c.ranges, c.bytes = c.ranges+ranges, c.bytes+bytes }
-
 // getWithHeader reads one row and its partition's header directly, and puts the cursor on the first that exists.
 // It reports false if that takes an iterator.
 func (r *reader) getWithHeader() bool {
@@ -110,7 +105,7 @@ func (r *reader) decodeHeader() error {
 	if r.header, err = row.DecodeHeader(r.headerBytes); err != nil {
 		return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
 	}
-	r.cost.add(len(r.header.Ranges), len(value))
+	r.cost.Add(len(r.header.Ranges), len(value))
 	return nil
 }
 
@@ -181,9 +176,9 @@ func (r *reader) narrowRow(v row.View) row.View {
 
 // covering returns the newest partition or range tombstone over a row. Of a cached header, r.header has one leaf.
 func (r *reader) covering(clustering []byte) int64 {
-	if r.cached != nil && (r.leaf == nil || !r.leaf.span.Holds(clustering)) {
-		if leaf := r.cached.ranges.seek(clustering); leaf != nil && leaf.span.Holds(clustering) {
-			r.leaf, r.header.Ranges = leaf, leaf.decode(&r.cost)
+	if r.cached != nil && (r.leaf == nil || !r.leaf.Span.Holds(clustering)) {
+		if leaf := r.cached.ranges.Seek(clustering); leaf != nil && leaf.Span.Holds(clustering) {
+			r.leaf, r.header.Ranges = leaf, leaf.Decode(&r.cost)
 		}
 	}
 	return r.header.Covering(clustering)

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -307,7 +308,7 @@ func (r *rowReader) keptHeader() (_ *seekableHeader, err error) {
 		if it, err = lend.Iter(r.from.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(r.headerKey), 0)})); err != nil {
 			return nil, err
 		}
-		r.header, err = loadHeader(it, r.headerKey, &headerCost{})
+		r.header, err = loadHeader(it, r.headerKey, &rangetree.Cost{})
 		err = errors.Join(err, it.Close())
 	}
 	return r.header, err
