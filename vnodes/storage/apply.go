@@ -310,14 +310,14 @@ func (e *Engine) makeVisible(w *write, ms []row.Mutation) (err error) {
 		w.tables.followRuns(w.batch, ms)
 	}
 	e.Indexes.noteWrite(w, ms)
-	changes := e.dead.beginBatch(w.batch)
+	changes := e.dead.BeginBatch(w.batch)
 	_ = beforeVisible.Hit() // It only delays.
 	if len(w.heads.list) > 0 {
 		err = e.series.applyWithHeads(w)
 	} else {
 		err = e.applyBatch(w)
 	}
-	changes.end()
+	changes.End()
 	if err == nil {
 		e.hot.copyToWatches(ops)
 	}

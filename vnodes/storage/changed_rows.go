@@ -255,7 +255,7 @@ func (c *changedRows) room() *changeList {
 // beginReplacing precedes whatever changes the live rows of a range otherwise than by mutations. The caller calls end
 // when the change is visible, or has failed.
 func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
-	resume := s.dead.suspend(t.id)
+	resume := s.dead.Suspend(t.id)
 	s.Lock()
 	t.replacing.Store(new(append(slices.Clone(t.beingReplaced()), r)))
 	s.breakSeal(t.id)

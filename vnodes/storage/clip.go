@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -48,7 +49,7 @@ func (r *reader) addRanges() error {
 	}
 	partition := xxhash.Sum64(r.prefix) | 1 // an odd factor loses no bit of the sum
 	count, sum, oldest := c.Omitted()
-	r.dead.add(deadSum{count: count, sum: sum * partition, expired: row.Ever, due: oldest})
+	r.dead.add(deadrun.Sum{Count: count, Hash: sum * partition, Expired: row.Ever, Due: oldest})
 	if len(c.Kept) == 0 {
 		return nil
 	}

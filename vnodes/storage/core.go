@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/sorter"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -51,7 +52,7 @@ type engineCore struct {
 
 	copied   entryCopy
 	suspects suspects
-	dead     deadTables
+	dead     deadrun.Tables
 
 	snapshots openSnapshots
 
@@ -96,7 +97,7 @@ func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
 	if x.gone.Load() {
 		return storeapi.ErrDropped
 	}
-	defer e.dead.beginBatch(batch).end()
+	defer e.dead.BeginBatch(batch).End()
 	e.doubt.all.Add(1)
 	err := e.db.Apply(batch, pebble.NoSync)
 	e.doubt.all.Add(doubtAge - 1)

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -27,11 +28,11 @@ type omitter struct {
 func (o *omitter) room() int { return o.most - o.omitted.Count }
 
 // add counts omitted entries.
-func (o *omitter) add(d deadSum) {
-	o.omitted.Count += d.count
-	o.omitted.Sum += d.sum
-	o.rows.unit.add(d)
-	o.partitions.unit.add(d)
+func (o *omitter) add(d deadrun.Sum) {
+	o.omitted.Count += d.Count
+	o.omitted.Sum += d.Hash
+	o.rows.unit.Add(d)
+	o.partitions.unit.Add(d)
 }
 
 // keep notes that the current row and partition have something to return.
@@ -44,7 +45,7 @@ func (o *omitter) omit(key, value []byte, expired, due int64) {
 	_, _ = h.Write(value) // it never fails
 	o.walked++
 	o.omitted.Examined++
-	o.add(deadSum{count: 1, sum: h.Sum64(), expired: expired, due: due})
+	o.add(deadrun.Sum{Count: 1, Hash: h.Sum64(), Expired: expired, Due: due})
 }
 
 // noPurge tells when the entries of a table without a horizon are due.
@@ -96,19 +97,19 @@ func (r *reader) prepareSkipping() {
 	if o.skips = (s.OmitDead > 0 || s.Clip) && s.CanOmit(); o.skips {
 		o.most = s.OmitDead
 	}
-	if o.view.runs == nil || r.cur != &r.disk || r.match != nil {
+	if o.view.Runs == nil || r.cur != &r.disk || r.match != nil {
 		return
 	}
-	if s.Key != nil && o.view.runs.hasRowsOf(r.prefix) {
+	if s.Key != nil && o.view.Runs.HasRowsOf(r.prefix) {
 		r.disk.fence = append(bytes.Clone(r.prefix), keys.MarkerRow)
 	}
 	if !o.skips {
 		return
 	}
-	o.rows = skipper{view: &o.view, cur: &r.disk, omitter: o, now: s.Now, level: ofEntries, backward: s.Reverse}
+	o.rows = skipper{view: &o.view, cur: &r.disk, omitter: o, now: s.Now, level: deadrun.OfEntries, backward: s.Reverse}
 	if s.Key == nil && len(s.Slices) == 0 {
 		o.partitions = o.rows
-		o.partitions.level, o.partitions.backward = ofPartitions, s.Descending()
+		o.partitions.level, o.partitions.backward = deadrun.OfPartitions, s.Descending()
 	}
 }
 

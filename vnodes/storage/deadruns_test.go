@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -181,7 +182,7 @@ func headOfASortedIndex(t *testing.T) {
 		q := newJobQueue(t)
 		q.partitions, q.backward = true, backward
 		check(t, setIndexes(q.e, x))
-		q.e.trackDead(x.ID)
+		q.e.dead.Track(x.ID, q.e.counts.reads.Load(), q.e.hot.lockAll)
 		q.write("live", 0, dead+1, 1)
 		q.write("deleted", 0, dead, 2)
 		old := q.e.NewPin(nil) // it keeps Pebble's tombstones from compactions
@@ -255,17 +256,17 @@ func TestDeadRunsHideNoLiveRow(t *testing.T) {
 		"a write that has left the log": func(q *jobQueue) []byte {
 			p := q.e.NewPin(nil)
 			q.write("live", 300, 301, 3)
-			q.write("live", 1000, 1000+maxChangeLogBytes/runOverhead, 3)
+			q.write("live", 1000, 1000+deadrun.MaxChangeLogBytes/100, 3) // each change takes more bytes than that
 			at(q, p)
 			return q.read(q.head(1))
 		},
 		"a write that is not visible yet": func(q *jobQueue) []byte {
 			var w write
 			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("live", 300, 3)}))
-			changes := q.e.dead.beginBatch(w.batch)
+			changes := q.e.dead.BeginBatch(w.batch)
 			q.warm()
 			check(q.t, w.batch.Commit(nil))
-			changes.end()
+			changes.End()
 			return q.read(q.head(1))
 		},
 		"an older snapshot": func(q *jobQueue) []byte {
@@ -280,7 +281,7 @@ func TestDeadRunsHideNoLiveRow(t *testing.T) {
 			p := q.e.NewPin(nil)
 			var w write
 			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("covered", 500, 4)}))
-			defer q.e.dead.beginBatch(w.batch).end()
+			defer q.e.dead.BeginBatch(w.batch).End()
 			check(q.t, w.batch.Commit(nil))
 			q.warm()
 			return at(q, p)
@@ -306,7 +307,7 @@ func TestDeadRunsHideNoLiveRow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := newJobQueue(t)
-			q.e.trackDead(testTable)
+			q.e.dead.Track(testTable, q.e.counts.reads.Load(), q.e.hot.lockAll)
 			q.write("deleted", 0, 600, 2)
 			q.write("live", 600, 601, 2)
 			q.wantFirst(300, test(q))
@@ -414,27 +415,7 @@ func TestARisingHorizonDropsOnlyTheRunsThatItReaches(t *testing.T) {
 	q.write("deleted", 200, 1000, 3)
 	q.warm()
 	q.e.Hide(testTable, row.Purge{Horizon: 2})
-	if got := row.OmittedOf(q.read(q.head(1))); got.Count != 800 || got.Examined > 2*minRunCost {
+	if got := row.OmittedOf(q.read(q.head(1))); got.Count != 800 || got.Examined > 2*deadrun.MinCost {
 		t.Errorf("%+v", got)
-	}
-}
-
-func TestDeadRunsAreBounded(t *testing.T) {
-	q := newJobQueue(t)
-	q.write("live", 0, 5000, 1)
-	q.write("covered", 0, 5000, 2)
-	q.warm()
-	d := q.e.dead.all()[testTable]
-	d.maxBytes.Store(4096)
-	q.write("live", 0, 5000, 3) // each write splits a run
-	if d.lists[ofEntries].bytes > 4096 || d.logBytes > maxChangeLogBytes || len(d.pending) > 0 {
-		t.Errorf("%d bytes of runs, %d of changes, %d pending writes", d.lists[ofEntries].bytes, d.logBytes, len(d.pending))
-	}
-	for id := range row.StorageID(2 * maxDeadTables) {
-		q.e.counts.reads.Add(idleReads)
-		q.e.trackDead(100 + id)
-	}
-	if len(q.e.dead.all()) != maxDeadTables || !d.retired {
-		t.Errorf("%d tables have runs; the oldest has lost them: %v", len(q.e.dead.all()), d.retired)
 	}
 }

@@ -6,14 +6,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
-
-// publishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
-// log of changes still reaches back to its view.
-var publishEvery = sizes.Vary("storage.publishEvery", 64, 1)
 
 // skipper moves a cursor over a span of keys, unit by unit. A unit is an entry or a partition. The skipper seeks past
 // the dead runs that it may use, and learns new runs from what it walks over. Its user calls start, and then move and
@@ -23,26 +19,26 @@ type skipper struct {
 	cur      *pebbleCursor
 	omitter  *omitter // nil for an index, whose runs are all empty
 	now      int64
-	level    runLevel
+	level    deadrun.Level
 	backward bool
 
-	edge    []byte   // the boundary up to which the span was read
-	limit   []byte   // the boundary at which the span ends
-	ahead   *deadRun // the next usable run; nil: there is none
-	inside  bool     // the cursor is on a unit of the span
-	skipped bool     // some run was used
+	edge    []byte       // the boundary up to which the span was read
+	limit   []byte       // the boundary at which the span ends
+	ahead   *deadrun.Run // the next usable run; nil: there is none
+	inside  bool         // the cursor is on a unit of the span
+	skipped bool         // some run was used
 
 	// The current unit.
 	near []byte // the boundary before it
-	unit deadSum
+	unit deadrun.Sum
 	kept bool // it is not dead
 
 	// The run that is being learnt reaches from begin to edge.
 	begin  []byte
-	sum    deadSum
+	sum    deadrun.Sum
 	cost   int
 	steps  int // of the cursor, as far as they are part of some cost
-	learnt runList
+	learnt deadrun.List
 }
 
 func (s *skipper) on() bool { return s.view != nil }
@@ -79,15 +75,15 @@ func (s *skipper) disregard(prefix []byte) {
 // lookFrom finds the first usable run after a boundary. The sum of a part of a run is unknown, unless the run is empty.
 func (s *skipper) lookFrom(boundary []byte) {
 	from, to := s.inOrder(boundary, s.limit)
-	s.ahead = s.view.runs.find(s.level, from, to, s.backward, func(r *deadRun) bool {
-		whole := bytes.Compare(from, r.from) <= 0 && bytes.Compare(r.to, to) <= 0
-		return r.since <= s.view.seen && (r.empty() || whole && r.expired <= s.now)
+	s.ahead = s.view.Runs.Find(s.level, from, to, s.backward, func(r *deadrun.Run) bool {
+		whole := bytes.Compare(from, r.From) <= 0 && bytes.Compare(r.To, to) <= 0
+		return r.Since <= s.view.Seen && (r.Empty() || whole && r.Expired <= s.now)
 	})
 }
 
 // boundary appends the lower or upper boundary of the unit that contains a key.
 func (s *skipper) boundary(dst, key []byte, upper bool) []byte {
-	if s.level == ofPartitions {
+	if s.level == deadrun.OfPartitions {
 		if key = key[:keys.Split(key)]; upper {
 			return keys.AppendPrefixEnd(dst, key)
 		}
@@ -135,14 +131,14 @@ func (s *skipper) move(step func() bool) (ok bool) {
 		}
 		ok = s.seek()
 	}
-	if cost := s.newSteps(); cost < minRunCost {
+	if cost := s.newSteps(); cost < deadrun.MinCost {
 		s.cost += cost
 	} else { // Pebble has passed many of its own tombstones. As an empty run, they outlast writes between them
 		s.learnUpTo(s.edge)
 		s.cost = cost
 		s.learnUpTo(s.near)
 	}
-	s.unit, s.kept = deadSum{}, false
+	s.unit, s.kept = deadrun.Sum{}, false
 	return ok
 }
 
@@ -151,19 +147,19 @@ func (s *skipper) move(step func() bool) (ok bool) {
 func (s *skipper) skipAt(boundary []byte) (skipped bool) {
 	for s.ahead != nil {
 		run := s.ahead
-		near, far := s.inOrder(run.from, run.to)
+		near, far := s.inOrder(run.From, run.To)
 		if s.before(boundary, near) {
 			break
 		}
 		if s.before(s.limit, far) {
 			far = s.limit
 		}
-		if s.lookFrom(far); !run.empty() && run.count > s.omitter.room() {
+		if s.lookFrom(far); !run.Empty() && run.Count > s.omitter.room() {
 			continue
 		}
 		s.cost += s.newSteps()
-		if s.learnUpTo(near); !run.empty() {
-			s.omitter.add(run.deadSum)
+		if s.learnUpTo(near); !run.Empty() {
+			s.omitter.add(run.Sum)
 		}
 		s.edge = append(s.edge[:0], far...)
 		s.restart()
@@ -175,14 +171,14 @@ func (s *skipper) skipAt(boundary []byte) (skipped bool) {
 
 // pass moves the edge past the current unit, which contains a key.
 func (s *skipper) pass(key []byte) {
-	if s.level == ofPartitions {
+	if s.level == deadrun.OfPartitions {
 		s.cost += s.newSteps()
 	}
 	if s.edge = s.boundary(s.edge[:0], key, !s.backward); s.kept {
 		s.restart()
 		return
 	}
-	if s.sum.add(s.unit); s.cost >= minRunCost {
+	if s.sum.Add(s.unit); s.cost >= deadrun.MinCost {
 		s.learnUpTo(s.edge)
 	}
 }
@@ -194,30 +190,32 @@ func (s *skipper) newSteps() int {
 }
 
 // restart begins to learn a run at the edge.
-func (s *skipper) restart() { s.begin, s.sum, s.cost = append(s.begin[:0], s.edge...), deadSum{}, 0 }
+func (s *skipper) restart() {
+	s.begin, s.sum, s.cost = append(s.begin[:0], s.edge...), deadrun.Sum{}, 0
+}
 
 // learnUpTo ends the run that is being learnt. REQUIRES: no entry is between the edge and the boundary.
 func (s *skipper) learnUpTo(boundary []byte) {
 	if s.before(s.begin, boundary) {
-		run := &deadRun{deadSum: s.sum, cost: max(s.cost, 1), since: s.view.seen}
-		run.from, run.to = s.inOrder(bytes.Clone(s.begin), bytes.Clone(boundary))
-		s.learnt.insert(run)
+		run := &deadrun.Run{Sum: s.sum, Cost: max(s.cost, 1), Since: s.view.Seen}
+		run.From, run.To = s.inOrder(bytes.Clone(s.begin), bytes.Clone(boundary))
+		s.learnt.Insert(run)
 		s.edge = append(s.edge[:0], boundary...)
 	}
-	if s.restart(); len(s.learnt.runs) >= publishEvery {
+	if s.restart(); s.learnt.Len() >= deadrun.PublishEvery {
 		s.publish()
 	}
 }
 
 // publish gives the learnt runs to the table, unless an error or a flush (published.go) may have hidden entries.
 func (s *skipper) publish() {
-	if len(s.learnt.runs) == 0 {
+	if s.learnt.Len() == 0 {
 		return
 	}
 	if s.cur.err == nil && s.view.glance.sawAll(&s.view.core.doubt) {
-		s.view.runs.learn(s.level, &s.learnt, s.view.seen)
+		s.view.Runs.Learn(s.level, &s.learnt, s.view.Seen)
 	}
-	s.learnt = runList{}
+	s.learnt = deadrun.List{}
 }
 
 // entryCursor walks over the entries of an index or a view, and skips the runs of entries that were removed.
@@ -234,7 +232,7 @@ type entryCursor struct {
 func openEntries(from source, view deadView, lower, upper []byte, backward bool) (*entryCursor, error) {
 	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	c := &entryCursor{pebbleCursor: pebbleCursor{it: it}, view: view, lower: lower, upper: upper}
-	if c.skip.cur, c.skip.backward = &c.pebbleCursor, backward; view.runs != nil {
+	if c.skip.cur, c.skip.backward = &c.pebbleCursor, backward; view.Runs != nil {
 		c.skip.view = &c.view
 	}
 	return c, err

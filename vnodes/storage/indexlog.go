@@ -250,7 +250,7 @@ func (t *table) indexList() []*index {
 
 func (si *Indexes) newEpoch() *indexEpoch {
 	glance := si.doubt.glance(&si.doubt.all)
-	before := &pinSource{dead: si.dead.moments(), headerClock: si.headers.clock.Load()}
+	before := &pinSource{dead: si.dead.Moments(), headerClock: si.headers.clock.Load()}
 	it, _ := si.db.NewIter(nil) // it fails only for invalid options
 	if before.source = (frozenState{it}); !glance.sawAll(&si.doubt) {
 		before.dead = nil // a flush may hide rows from this state, so no dead run may be learnt from it

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -296,7 +297,7 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	b := s.db.NewBatch()
-	var pending pendingChanges
+	var pending deadrun.Pending
 	for _, one := range entries {
 		if !watch.unwritten[string(one.key)] {
 			continue
@@ -304,10 +305,10 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 		if x.Vector != nil {
 			s.vectors.noteChange(x)
 		}
-		pending = append(pending, s.dead.beginRemoval(one.key)...)
+		pending = append(pending, s.dead.BeginRemoval(one.key)...)
 		_ = b.Delete(one.key, nil) // fails only for indexed batches
 	}
-	defer pending.end()
+	defer pending.End()
 	return errors.Join(s.verdict(s.db.Apply(b, pebble.NoSync)), b.Close())
 }
 
@@ -328,7 +329,7 @@ func (s *indexSweep) noteRemoved(x *index, entries []entry) {
 }
 
 // passRemoved walks over the tombstones that many removals have left in Pebble. That makes them dead runs
-// (TOMBSTONES.md), which even the first query skips.
+// (deadrun/DESIGN.md), which even the first query skips.
 func (s *indexSweep) passRemoved() (err error) {
 	for _, id := range slices.Sorted(maps.Keys(s.removed)) {
 		span := s.removed[id]
@@ -351,7 +352,7 @@ func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
 		upper, err = s.pass(storeapi.Slice{Start: span.last, End: upper}, false, 0)
 	}
 	for i, backward := range []bool{false, true, false} { // the first pass gives the index dead runs, if they pay
-		if err == nil && (i == 0 || s.dead.all()[id] != nil) {
+		if err == nil && (i == 0 || s.dead.Of(id) != nil) {
 			_, err = s.pass(storeapi.Slice{Start: lower, End: upper}, backward, span.count)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -13,7 +14,7 @@ import (
 type pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
-	dead   map[row.StorageID]deadMoment
+	dead   map[row.StorageID]deadrun.Moment
 
 	headerClock uint64 // of the header cache
 }
@@ -28,7 +29,7 @@ type pinnedTable struct {
 type pinSource struct {
 	source
 	pinnedTable
-	dead        map[row.StorageID]deadMoment
+	dead        map[row.StorageID]deadrun.Moment
 	headerClock uint64
 }
 
@@ -37,7 +38,7 @@ var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
 func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
-	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.moments()}, e.Integrity.Loss()
+	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.Moments()}, e.Integrity.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {

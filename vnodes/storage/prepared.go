@@ -205,7 +205,7 @@ func (p *preparedRows) Commit() error {
 	}
 	defer e.leave()
 	for _, x := range p.indexes {
-		defer e.dead.suspend(x.ID)()
+		defer e.dead.Suspend(x.ID)()
 	}
 	groups := slices.Clone(p.runs) // A crash between two groups leaves only entries, which do no harm.
 	groups[len(groups)-1] = slices.Concat(groups[len(groups)-1], p.rows.paths)

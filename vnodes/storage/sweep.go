@@ -42,7 +42,7 @@ func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 	if t == nil {
 		return
 	}
-	defer e.dead.beginHiding(id, t.purge.Load(), &p)()
+	defer e.dead.BeginHiding(id, t.purge.Load(), &p)()
 	if was := t.purge.Swap(&p); was == nil || !samePurge(was, &p) {
 		t.version.raiseAll()
 	}

@@ -1,4 +1,6 @@
-package storage
+// Package deadrun remembers the spans of keys that have no live entry, so that reads can seek past them. Readers add
+// runs, and writers cut them. It does no I/O. Start reading at Runs, then Tables.
+package deadrun
 
 import (
 	"bytes"
@@ -6,34 +8,36 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
-// runLevel says of which units a run consists.
-type runLevel int
+// Level says of which units a run consists.
+type Level int
 
+// The levels of runs.
 const (
-	ofEntries    runLevel = iota // rows of one partition, or entries of an index
-	ofPartitions                 // whole partitions
+	OfEntries    Level = iota // rows of one partition, or entries of an index
+	OfPartitions              // whole partitions
 	runLevels
 )
 
-// deadRuns has the dead runs of one table or index. TOMBSTONES.md has the design.
+// Runs has the dead runs of one table or index. DESIGN.md has the design.
 //
 // Invariants:
 //  1. A change gets its number, and cuts the runs that it touches, before it is visible.
-//  2. A reader takes its deadView before it opens its cursor or snapshot, and looks for runs afterwards.
+//  2. A reader takes its Moment before it opens its cursor or snapshot, and looks for runs afterwards.
 //  3. New runs are cut by all changes that their reader may have missed, or are discarded if the log lacks any.
 //
-// So a run describes its span in every state from change deadRun.since up to the present.
-type deadRuns struct {
+// So a run describes its span in every state from change Run.since up to the present.
+type Runs struct {
 	used     atomic.Uint64 // the engine's number of reads when a run was last looked for
 	maxBytes atomic.Int64  // of each list
 
 	mu       sync.RWMutex
 	retired  bool // writers no longer report to it
-	lists    [runLevels]runList
+	lists    [runLevels]List
 	last     uint64      // the number of the last change
 	log      []keyChange // the changes up to last
 	logBytes int
@@ -76,12 +80,12 @@ func deletedSpan(prefix, header []byte) (from, to []byte, ok bool) {
 	return append(from, h.Ranges[0].Start...), to, true
 }
 
-func (c *keyChange) applyTo(l *runList, level runLevel) {
+func (c *keyChange) applyTo(l *List, level Level) {
 	switch i, j := l.overlapping(c.from, c.to); {
 	case i == j:
 	case c.removes:
 		l.dropDue(c.from, c.to, c.horizon)
-	case level == ofPartitions:
+	case level == OfPartitions:
 		prefix := c.from[:keys.Split(c.from)]
 		l.cut(prefix, keys.AppendPrefixEnd(nil, prefix))
 	default:
@@ -90,7 +94,7 @@ func (c *keyChange) applyTo(l *runList, level runLevel) {
 }
 
 // note records a change, and returns its number. The first change of a write is pending until end is called.
-func (d *deadRuns) note(c keyChange, first bool) uint64 {
+func (d *Runs) note(c keyChange, first bool) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for level := range runLevels {
@@ -98,7 +102,7 @@ func (d *deadRuns) note(c keyChange, first bool) uint64 {
 		d.shrink(&d.lists[level])
 	}
 	d.log, d.logBytes = append(d.log, c), d.logBytes+c.size()
-	for d.logBytes > maxChangeLogBytes {
+	for d.logBytes > MaxChangeLogBytes {
 		d.logBytes -= d.log[0].size()
 		d.log[0], d.log = keyChange{}, d.log[1:]
 	}
@@ -109,15 +113,18 @@ func (d *deadRuns) note(c keyChange, first bool) uint64 {
 }
 
 // end says that a write is visible, or has failed.
-func (d *deadRuns) end(first uint64) {
+func (d *Runs) end(first uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i := slices.Index(d.pending, first)
 	d.pending = slices.Delete(d.pending, i, i+1)
 }
 
+// NoteUse records that a read looks for runs. reads is the engine's number of reads.
+func (d *Runs) NoteUse(reads uint64) { d.used.Store(reads) }
+
 // visible returns the number up to which all changes are visible.
-func (d *deadRuns) visible() uint64 {
+func (d *Runs) visible() uint64 {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if len(d.pending) > 0 {
@@ -126,8 +133,8 @@ func (d *deadRuns) visible() uint64 {
 	return d.last
 }
 
-// learn adds the runs of a reader that has seen all changes up to a number, and perhaps later ones.
-func (d *deadRuns) learn(level runLevel, learnt *runList, seen uint64) {
+// Learn adds the runs of a reader that has seen all changes up to a number, and perhaps later ones.
+func (d *Runs) Learn(level Level, learnt *List, seen uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.retired || d.last-seen > uint64(len(d.log)) {
@@ -137,21 +144,21 @@ func (d *deadRuns) learn(level runLevel, learnt *runList, seen uint64) {
 		c.applyTo(learnt, level)
 		i, j := learnt.overlapping(c.from, c.to)
 		for _, r := range learnt.runs[i:j] { // the run may be empty only because of this removal
-			r.since = seen + uint64(n) + 1
+			r.Since = seen + uint64(n) + 1
 		}
 	}
 	l := &d.lists[level]
 	for _, r := range learnt.runs {
-		l.insert(r)
+		l.Insert(r)
 	}
-	if l.joined = min(l.joined, len(l.runs)); len(l.runs) > l.joined+l.joined/2+publishEvery {
+	if l.joined = min(l.joined, len(l.runs)); len(l.runs) > l.joined+l.joined/2+PublishEvery {
 		l.join()
 	}
 	d.shrink(l)
 }
 
 // shrink forgets an arbitrary quarter of a list until it is small enough. REQUIRES: mu is held.
-func (d *deadRuns) shrink(l *runList) {
+func (d *Runs) shrink(l *List) {
 	for int64(l.bytes) > d.maxBytes.Load() {
 		n := (len(l.runs) + 3) / 4
 		i := min(int(d.last%4)*n, len(l.runs)-n)
@@ -159,8 +166,8 @@ func (d *deadRuns) shrink(l *runList) {
 	}
 }
 
-// find returns the first or last usable run that overlaps a span, or nil.
-func (d *deadRuns) find(level runLevel, from, to []byte, last bool, usable func(*deadRun) bool) *deadRun {
+// Find returns the first or last usable run that overlaps a span, or nil.
+func (d *Runs) Find(level Level, from, to []byte, last bool, usable func(*Run) bool) *Run {
 	if bytes.Compare(from, to) >= 0 {
 		return nil
 	}
@@ -179,14 +186,18 @@ func (d *deadRuns) find(level runLevel, from, to []byte, last bool, usable func(
 	return nil
 }
 
-// hasRowsOf reports whether a partition has any run of rows.
-func (d *deadRuns) hasRowsOf(prefix []byte) bool {
+// HasRowsOf reports whether a partition has any run of rows.
+func (d *Runs) HasRowsOf(prefix []byte) bool {
 	var room [64]byte
-	return d.find(ofEntries, prefix, keys.AppendPrefixEnd(room[:0], prefix), false, func(*deadRun) bool { return true }) != nil
+	return d.Find(OfEntries, prefix, keys.AppendPrefixEnd(room[:0], prefix), false, func(*Run) bool { return true }) != nil
 }
 
-func (d *deadRuns) retire() {
+func (d *Runs) retire() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.retired, d.lists, d.log, d.logBytes = true, [runLevels]runList{}, nil, 0
+	d.retired, d.lists, d.log, d.logBytes = true, [runLevels]List{}, nil, 0
 }
+
+// PublishEvery is how many runs a skipper collects at most. The sooner it publishes them, the likelier the table's
+// log of changes still reaches back to its view.
+var PublishEvery = sizes.Vary("deadrun.PublishEvery", 64, 1)
