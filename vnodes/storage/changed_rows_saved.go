@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,11 +17,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
-// A seal is a table's changedRows, saved in the store. It lets copies of rows outlive the process without any cost for
+// A seal is a table's changed.Log, saved in the store. It lets copies of rows outlive the process without any cost for
 // each write. A table is sealed when it has had no write for a while, and when the engine closes.
 //
 // Invariants:
@@ -32,13 +32,9 @@ import (
 //     a new number at each start, and such a process records the number in sealKeeperFile. An older release and a scrub
 //     don't, and a checkpoint lacks the file.
 //
-// The engine's entry "seal/" + storage id holds the following. Each release deletes the seals of other versions.
-//
-//	| version u64 BE = 2 | end | eras | each era: at, version | the coarse run | the exact run |     numbers are uvarints
-//	run  | entries | each changeEntry: at, fromBytes, length of its keys, keys |
+// The engine's entry "seal/" + storage id holds the encoded log. Each release deletes the seals of other versions.
 const (
 	sealPrefix     = "seal/"
-	sealVersion    = 2
 	sealKeeperFile = "nodedb-seals"
 
 	// A table is sealed after sealAfter without a write, plus sealAfterByte for each byte of its seal. That bounds the
@@ -66,7 +62,7 @@ type seals struct {
 	recording chan struct{} // capacity 1; guards recorded
 
 	sync.Mutex
-	logs     map[row.StorageID]*changedRows
+	logs     map[row.StorageID]*changed.Log
 	off      bool   // this process seals nothing
 	keeper   string // what sealKeeperFile has to say
 	recorded bool   // it does
@@ -89,16 +85,16 @@ func (s *seals) wake() {
 }
 
 // logOf returns a table's sealed log, or nil.
-func (s *seals) logOf(id row.StorageID) *changedRows {
+func (s *seals) logOf(id row.StorageID) *changed.Log {
 	s.Lock()
 	defer s.Unlock()
 	return s.logs[id]
 }
 
-func (s *seals) add(id row.StorageID, c *changedRows) {
+func (s *seals) add(id row.StorageID, c *changed.Log) {
 	s.logs[id] = c
 	s.count.Add(1)
-	c.sealed.Store(true)
+	c.Sealed.Store(true)
 }
 
 func sealKey(id row.StorageID) []byte {
@@ -111,7 +107,7 @@ func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
 		return nil
 	}
 	for i := range ms {
-		if c := tables.kinds.get(ms[i].Storage).changed.Load(); c != nil && c.sealed.Load() {
+		if c := tables.kinds.get(ms[i].Storage).changed.Load(); c != nil && c.Sealed.Load() {
 			s.Lock()
 			s.breakSeal(ms[i].Storage)
 			s.Unlock()
@@ -131,7 +127,7 @@ func (s *seals) breakSeal(id row.StorageID) {
 	}
 	s.syncLog()
 	delete(s.logs, id)
-	c.sealed.Store(false)
+	c.Sealed.Store(false)
 	s.count.Add(-1)
 	s.wake()
 }
@@ -164,7 +160,7 @@ func (s *seals) unsealed() (tables []*table) {
 		return nil
 	}
 	for _, t := range s.tables.Load().kinds.all {
-		if c := t.changed.Load(); c != nil && !c.sealed.Load() && t.memory == nil {
+		if c := t.changed.Load(); c != nil && !c.Sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}
 	}
@@ -188,7 +184,7 @@ func (s *seals) lockOrder() {
 // sealDraft is an encoded log. It can be stored if the table has not changed since.
 type sealDraft struct {
 	table *table
-	log   *changedRows
+	log   *changed.Log
 	end   uint64
 	value []byte
 }
@@ -204,8 +200,8 @@ func (s *seals) seal(tables []*table) {
 func (s *seals) draft(tables []*table) (drafts []sealDraft) {
 	for _, t := range tables {
 		if c := t.changed.Load(); c != nil && len(t.beingReplaced()) == 0 {
-			now := c.snapshot()
-			drafts = append(drafts, sealDraft{t, c, now.end, now.encode(s.maxBytes())})
+			now := c.Snapshot()
+			drafts = append(drafts, sealDraft{t, c, now.End, now.Encode(s.maxBytes())})
 		}
 	}
 	return drafts
@@ -216,7 +212,7 @@ func (s *seals) store(drafts []sealDraft) {
 	s.lockOrder()
 	s.Lock()
 	for _, d := range drafts {
-		if t := d.table; len(t.beingReplaced()) == 0 && t.changed.Load() == d.log && d.log.snapshot().end == d.end {
+		if t := d.table; len(t.beingReplaced()) == 0 && t.changed.Load() == d.log && d.log.Snapshot().End == d.end {
 			_ = b.Set(sealKey(t.id), d.value, nil) // batches that are not indexed take anything
 			s.add(t.id, d.log)
 		}
@@ -252,9 +248,9 @@ func (s *seals) sealer() background.Job {
 			if c == nil {
 				continue
 			}
-			state := c.snapshot()
-			now := sighting{state.end, time.Now()}
-			wait := sealAfter + time.Duration(min(state.bytes(), s.maxBytes()))*sealAfterByte
+			state := c.Snapshot()
+			now := sighting{state.End, time.Now()}
+			wait := sealAfter + time.Duration(min(state.Bytes(), s.maxBytes()))*sealAfterByte
 			if last, ok := before[t]; ok && last.end == now.end {
 				now = last
 			}
@@ -311,7 +307,7 @@ func (s *seals) recordKeeper() bool {
 
 // load reads the seals when the store opens, or deletes them if they were not kept.
 func (s *seals) load(o *Options, kept bool) (err error) {
-	s.logs, s.off = map[row.StorageID]*changedRows{}, o.scrubbing || o.Still
+	s.logs, s.off = map[row.StorageID]*changed.Log{}, o.scrubbing || o.Still
 	if s.off {
 		return nil
 	}
@@ -320,7 +316,7 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 	}
 	void := s.db.NewBatch()
 	err = s.scanSpace(keys.SpaceEngine, sealPrefix, "", func(name string, value []byte) bool {
-		if c, id := decodeSeal(value), name[len(sealPrefix):]; kept && c != nil && len(id) == keys.StorageBytes {
+		if c, id := changed.Decode(value), name[len(sealPrefix):]; kept && c != nil && len(id) == keys.StorageBytes {
 			s.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
 		} else {
 			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
@@ -336,60 +332,4 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 		s.recordKeeper()
 	}
 	return errors.Join(err, void.Close())
-}
-
-// encode returns a seal, which it coarsens to about some bytes at most.
-func (s changeState) encode(most int) []byte {
-	b := binary.BigEndian.AppendUint64(nil, sealVersion)
-	put := func(numbers ...uint64) {
-		for _, n := range numbers {
-			b = binary.AppendUvarint(b, n)
-		}
-	}
-	put(s.end, uint64(len(s.eras)))
-	for _, e := range s.eras {
-		put(e.at, e.version)
-	}
-	for _, r := range s.shrunk(most) {
-		b = slices.Grow(b, r.bytes())
-		put(uint64(len(r.entries)))
-		for i, e := range r.entries {
-			put(e.at, uint64(e.fromBytes), uint64(len(r.keysOf(i))))
-			b = append(b, r.keysOf(i)...)
-		}
-	}
-	return b
-}
-
-// decodeSeal returns nil for another version. Pebble's checksums cover the bytes.
-func decodeSeal(b []byte) *changedRows {
-	if len(b) < 8 || binary.BigEndian.Uint64(b) != sealVersion {
-		return nil
-	}
-	b, ok := b[8:], true
-	next := func() uint64 {
-		number, n := binary.Uvarint(b)
-		b, ok = b[max(n, 0):], ok && n > 0
-		return number
-	}
-	c := &changedRows{changeState: changeState{end: next()}, borrowed: true}
-	for n := next(); n > 0 && ok; n-- {
-		c.eras = append(c.eras, era{next(), next()})
-	}
-	for range 2 {
-		var l changeList
-		for n := next(); n > 0; n-- {
-			at, fromBytes, size := next(), next(), next()
-			if fromBytes >= size || size > uint64(len(b)) {
-				return nil
-			}
-			l.begin(at, int(fromBytes))
-			l.keys, b = append(l.keys, b[:size]...), b[size:]
-		}
-		c.runs = append(c.runs, newChangeRun(l))
-	}
-	if !ok || len(b) > 0 || len(c.eras) == 0 {
-		return nil
-	}
-	return c
 }

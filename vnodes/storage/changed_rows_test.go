@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -53,75 +53,6 @@ func noteRows(e *Engine, id row.StorageID, key string, from, to int) {
 		e.seals.noteChanges(e.tables.Load(), []row.Mutation{insert(id, key, uint32Key(i), 1, "v")})
 	}
 	synctest.Wait()
-}
-
-// drawChange adds a random change to a log, and returns what that has to report.
-func drawChange(r *rand.Rand, c *changedRows) (want []rowkey.Interval) {
-	m := row.Mutation{Token: vnodes.Token(r.IntN(12)-6) << 56, Key: []byte{byte(r.IntN(2))}}
-	p, h := rowkey.PartitionOf(m.Token, m.Key), row.EmptyHeader
-	clustering := func() []byte { return []byte{byte(r.IntN(20)), byte(r.IntN(2))}[:r.IntN(3)] }
-	switch start, end := clustering(), clustering(); r.IntN(24) {
-	case 0:
-		span := vnodes.Range{Start: m.Token - 1, End: m.Token + vnodes.Token(r.IntN(3))<<56}
-		c.addTokens(span)
-		want = append(want, rowkey.OfTokens(span))
-	case 1:
-		h.Deletion, want = 1, append(want, p.Whole())
-	case 2:
-		h.Static = row.View(insert(testTable, "", "", 1, "v").Rows[0].Fragment)
-		want = append(want, p.Whole())
-	case 3, 4, 5, 6:
-		in := rowkey.Interval{From: p.Row(start), To: p.Row(end)}
-		if in.Empty() {
-			end, in.To = nil, p.Static()
-		}
-		h.Ranges, want = []row.RangeDeletion{{Start: start, End: end, Timestamp: 1}}, append(want, in)
-	}
-	for range r.IntN(4) {
-		key := clustering()
-		m.Rows, want = append(m.Rows, row.Entry{Clustering: key}), append(want, p.Row(key).Only())
-	}
-	m.Header = h.Append(nil)
-	c.addMutation(&m, false)
-	return want
-}
-
-// The model keeps every change. The log must equal it for the positions after all that was coarsened, and cover it before.
-func TestChangedRowsAgainstModel(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	for seed := range uint64(60) {
-		r, c := rand.New(rand.NewPCG(seed, 0)), newChangedRows()
-		mergeEvery, most := 1<<r.IntN(7), 16<<r.IntN(13)
-		var model [][]rowkey.Interval
-		write := func() {
-			c.end++
-			model = append(model, drawChange(r, c))
-		}
-		for range 300 {
-			switch write(); {
-			case r.IntN(60) == 0:
-				before := c.snapshot()
-				write()
-				c.install(before.shrunk(most), before.end)
-				if size := c.bytes() - c.pending.bytes(); size > most && len(c.runs[0].entries) > 1 {
-					t.Fatalf("seed %d: %d bytes, want at most %d", seed, size, most)
-				}
-			case r.IntN(100) == 0:
-				c = decodeSeal(c.encode(most))
-			case r.IntN(mergeEvery) == 0:
-				c.mergePending()
-			}
-			since, in := len(model)-r.IntN(len(model)+1)>>r.IntN(5), allRowKeys
-			if a, b := model[r.IntN(len(model))], model[r.IntN(len(model))]; len(a) > 0 && len(b) > 0 {
-				in = rowkey.Interval{From: a[0].From, To: b[0].To}
-			}
-			want := rowkey.Intersect(rowkey.Union(slices.Concat(model[since:]...)), []rowkey.Interval{in})
-			got, exact := c.after(uint64(since), in), most >= 32<<10 || uint64(since) >= c.runs[0].newest
-			if !coversKeys(got, want...) || !coversKeys([]rowkey.Interval{in}, got...) || exact && !slices.Equal(got, want) {
-				t.Fatalf("seed %d, from %d to %d:\n%q, want\n%q", seed, since, c.end, got, want)
-			}
-		}
-	}
 }
 
 func TestAReplacedRangeIsUnknownAndThenChanged(t *testing.T) {
@@ -165,15 +96,15 @@ func TestChangedRowsStayWithinTheirMemory(t *testing.T) {
 		for range 1000 {
 			noteRows(e, testTable, "a", 0, 20)
 		}
-		_, _, size := e.seals.merger.measure()
-		if rows := len(changedSince(t, e, testTable, old)); rows != 20 || size > pendingChangeBytes+2<<10 {
+		size := e.seals.merger.bytes()
+		if rows := len(changedSince(t, e, testTable, old)); rows != 20 || size > changed.PendingBytes+2<<10 {
 			t.Errorf("20 rows take %d bytes, and count as %d", size, rows)
 		}
 		for i := 1000; i < 9000; i += 500 {
 			recent := versionNow(e)
 			noteRows(e, testTable, "a", i, i+500)
 			noteRows(e, testTable, "b", i, i+500)
-			_, _, size := e.seals.merger.measure()
+			size := e.seals.merger.bytes()
 			if rows := len(changedSince(t, e, testTable, recent)); rows != 1000 || size > limit*9/8 {
 				t.Fatalf("%d bytes; the last 1,000 rows count as %d", size, rows)
 			}
@@ -187,25 +118,12 @@ func TestChangedRowsStayWithinTheirMemory(t *testing.T) {
 	})
 }
 
-func TestPendingChangesAreBoundedWithoutTheMerger(t *testing.T) {
-	c, m := newChangedRows(), insert(testTable, "a", string(make([]byte, 60<<10)), 1, "v")
-	var want []rowkey.Interval
-	for m.Token = 0; m.Token < 300; m.Token++ {
-		c.end++
-		c.addMutation(&m, false)
-		want = append(want, firstRowOf(m))
-	}
-	if c.bytes() > maxPendingChangeBytes || !coversKeys(c.after(0, allRowKeys), want...) {
-		t.Errorf("the log has %d bytes, or lacks a row", c.bytes())
-	}
-}
-
 func TestALogThatNobodyAsksForIsDropped(t *testing.T) {
 	withVirtualTime(t, func(t *testing.T, e *Engine) {
 		version := versionNow(e)
 		for _, thirds := range []int{2, 2, 2, 4} {
 			for range thirds {
-				time.Sleep(changesIdle / 3)
+				time.Sleep(changed.Idle / 3)
 				apply(t, e, insert(testTable, "a", "c", 1, "v"))
 				noteRows(e, testTable, "a", 0, 500)
 			}

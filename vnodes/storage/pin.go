@@ -56,7 +56,7 @@ func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
 			e.seals.noteWrites(t)
 		}
 		if c := t.changed.Load(); c != nil {
-			pinned.version = c.snapshot().version()
+			pinned.version = c.Snapshot().Version()
 		}
 		p.tables[id] = pinned
 		return true

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -228,8 +229,8 @@ func (h *headWrites) noteChanges(s *seals) {
 		}
 		each(t.version.raise)
 		if b.Sections != nil {
-			s.note(t, func(c *changedRows) {
-				each(func(token vnodes.Token) { c.addTokens(vnodes.Range{Start: token - 1, End: token}) })
+			s.note(t, func(c *changed.Log) {
+				each(func(token vnodes.Token) { c.AddTokens(vnodes.Range{Start: token - 1, End: token}) })
 			})
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -53,7 +54,7 @@ type table struct {
 
 	indexes atomic.Pointer[[]*index]    // nil: it has none
 	tags    atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
-	changed atomic.Pointer[changedRows] // nil: nobody has asked for them
+	changed atomic.Pointer[changed.Log] // nil: nobody has asked for them
 	purge   atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
 	run     atomic.Pointer[run]         // that a sweep looks at; nil: none
 	zones   zoneMap

@@ -1,4 +1,4 @@
-package storage
+package changed
 
 import (
 	"cmp"
@@ -14,7 +14,7 @@ import (
 )
 
 // changesPerGroup is how many entries of a run a search can skip at once for their age.
-var changesPerGroup = sizes.Vary("storage.changesPerGroup", 64, 1)
+var changesPerGroup = sizes.Vary("changed.changesPerGroup", 64, 1)
 
 // changeList is a list of intervals, each with the position of a change. It is only appended to, so a copy of the struct
 // stays valid. Its entries have no pointers for the garbage collector to follow.
