@@ -59,7 +59,7 @@ func (s *seals) noteChanges(tables *tableSet, ms []row.Mutation) {
 	for i := range ms {
 		t := tables.kinds.get(ms[i].Storage)
 		t.version.raise(ms[i].Token)
-		t.zones.note(&ms[i])
+		t.zones.Note(&ms[i])
 		if t.changed.Load() != nil && !slices.Contains(logged, t) {
 			logged = append(logged, t)
 		}
@@ -92,7 +92,7 @@ func (s *seals) beginReplacing(t *table, r vnodes.Range) (end func()) {
 			}
 		})
 		if t.series == nil { // or each expired window would cost a count of the table
-			t.zones.forget(t.id, r)
+			t.zones.Forget(r)
 		}
 		s.Lock()
 		defer s.Unlock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -108,21 +107,6 @@ func TestASweepOnAFullDiskFinishesSlowCompactions(t *testing.T) {
 			t.Errorf("the sweep has freed %d ends of the table, want both", freed)
 		}
 	})
-}
-
-func TestAWholeTableIsCompactedInPieces(t *testing.T) {
-	var groups []zoneGroup
-	for i := range byte(5) {
-		groups = append(groups, zoneGroup{lower: []byte{i}, upper: []byte{i + 1}, bytes: maxJoinedBytes / 2, garbage: maxJoinedBytes})
-	}
-	c := compactor{part: part{engineCore: &engineCore{}}}
-	var bounds []byte
-	for _, g := range c.worthwhile(groups) {
-		bounds = slices.Concat(bounds, g.lower, g.upper)
-	}
-	if want := []byte{0, 2, 2, 4, 4, 5}; !slices.Equal(bounds, want) {
-		t.Errorf("the pieces have the bounds %v, want %v", bounds, want)
-	}
 }
 
 func TestOnlyAWaitForPebblesOwnCompactionsIsOverdue(t *testing.T) {

@@ -161,7 +161,7 @@ func (p *packer) packFrozen(settle bool) (err error) {
 		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
 	}
 	if t := p.owner.tables.Load().kinds.get(s.id); t != nil {
-		defer t.zones.touch() // other chunks have other write times to lose
+		defer t.zones.Touch() // other chunks have other write times to lose
 	}
 	err = p.commit(func() {
 		if some {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -31,7 +32,7 @@ func (s *sweep) sweepSeries(ctx context.Context, pace pacer) (upper []byte, err 
 	if dirty && err == nil {
 		if err = s.rewriteSeries(ctx, pace); err == nil {
 			freed := s.census.Freed
-			s.census = emptyZoneCount
+			s.census = zones.EmptyCount
 			_, err = s.countSeries(ctx, pace)
 			s.census.Freed = freed
 		}
@@ -63,7 +64,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 					dirty = s.countChunk(&chunk, len(stored)) || dirty
 				}
 			}
-			s.census.endPartition(scan.Token, scan.Key, &before, 0)
+			s.census.EndPartition(scan.Token, scan.Key, &before, 0)
 			if read += len(scan.Key) + keys.FixedBytes; read >= seriesStepBytes || err != nil {
 				spec.After = &row.Position{Token: scan.Token, Key: bytes.Clone(scan.Key)}
 				break

@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Statistics is the part of the engine that saves the tables' zones (zones.go), and reports on dead data.
+// Statistics is the part of the engine that saves the tables' zones (package zones), and reports on dead data.
 type Statistics struct {
 	part
 	seals  *seals
-	loaded map[row.StorageID]*savedZones // of the tables that ChangeTables has not named yet; Engine.mu guards it
+	loaded map[row.StorageID]*zones.Saved // of the tables that ChangeTables has not named yet; Engine.mu guards it
 }
 
 // Of returns a table's statistics at a timestamp, without reading from disk. An unknown table has the zero value.
@@ -22,29 +23,21 @@ func (st *Statistics) Of(id row.StorageID, now int64) (s storeapi.TableStatistic
 	if t == nil {
 		return s
 	}
-	census := t.zones.census(now, row.NoDeletion)
+	s = t.zones.Statistics(now)
 	s.Tombstones = t.tombstones.summary(time.UnixMicro(now).Unix())
-	var largest, mostTombstones ranking
-	t.zones.mu.Lock()
-	defer t.zones.mu.Unlock()
-	for _, z := range t.zones.mu.zones {
-		largest.add(z.Count.Largest...)
-		mostTombstones.add(z.Count.MostTombstones...)
-		if at := time.UnixMicro(z.Count.At).UTC(); z.Count.At != 0 && at.After(s.Counted) {
-			s.Counted = at
-		}
-	}
-	if !s.Counted.IsZero() { // or the census has only the writes of this process
-		s.LiveBytes, s.DeadBytes = census.Bytes-census.DeadBytes, census.DeadBytes
-	}
-	s.Largest, s.MostTombstones = largest, mostTombstones
 	return s
+}
+
+// MuchExpired reports whether a third of a table is values that have expired at a time, in unix seconds.
+func (st *Statistics) MuchExpired(id row.StorageID, now int64) bool {
+	t := st.tables.Load().kinds.get(id)
+	return t != nil && t.zones.MuchExpired(now)
 }
 
 // Forget makes the next sweep of a table read all of it.
 func (st *Statistics) Forget(id row.StorageID) {
 	if t := st.tables.Load().kinds.get(id); t != nil {
-		t.zones.forget(id, allTokens)
+		t.zones.Forget(allTokens)
 	}
 }
 

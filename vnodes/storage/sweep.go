@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -48,7 +49,7 @@ func (e *Engine) Hide(id row.StorageID, p row.Purge) {
 	}
 }
 
-// sweep is one walk over some zones of a table (zonesweep.go).
+// sweep is one walk over some zones of a table (package zones).
 //
 // A step looks at keys while it holds nothing, then rewrites those that have something to lose, by what they hold then, while it keeps all writers out (invariant 3 of Engine).
 // Nothing of it is synced: a crash brings back what reads hide. A header is rewritten behind the last of its rows, so that no crash uncovers one.
@@ -60,14 +61,11 @@ type sweep struct {
 	dead  row.Purge // what would go if all were agreed
 	due   row.Purge // what would go if the horizon were at its limit
 
-	second   int64          // dead.Horizon in unix seconds
-	horizons uint64         // hashOfHorizons of purge
-	swept    map[*zone]bool // so far
-	freed    int64          // bytes, in those zones
+	second int64 // dead.Horizon in unix seconds
 
-	census    zoneCount // of the zone at hand
-	zoneBytes int64     // it ends with the partition that makes it so large
-	nextZone  []byte    // where it has ended for that reason; nil: it hasn't
+	census    zones.Count // of the zone at hand
+	zoneBytes int64       // it ends with the partition that makes it so large
+	nextZone  []byte      // where it has ended for that reason; nil: it hasn't
 	partition sweptPartition
 
 	from      []byte      // the next step begins here; nil: there is none
@@ -100,14 +98,12 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if err != nil {
 		return storeapi.Census{}, err
 	}
-	select {
-	case t.zones.turn <- struct{}{}:
-		defer func() { <-t.zones.turn }()
-	case <-ctx.Done():
-		return storeapi.Census{}, ctx.Err()
+	if err := t.zones.TakeTurn(ctx); err != nil {
+		return storeapi.Census{}, err
 	}
+	defer t.zones.EndTurn()
 	limit = min(limit, now)
-	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix(), horizons: hashOfHorizons(&p), swept: map[*zone]bool{}}
+	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix()}
 	if s.loss = e.Integrity.Loss(); s.loss.concerns(id) {
 		return storeapi.Census{}, storeapi.ErrLost
 	}
@@ -116,18 +112,33 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	if e.space.full.Load() {
 		defer e.compactor.guard()() // the sweep's deletions make Pebble compact
 	}
-	if err = s.sweepZones(ctx, pace); err == nil && s.longest != nil {
+	freed, err := s.sweepZones(ctx, pace)
+	if err == nil && s.longest != nil {
 		err = e.dropper.dropFiles(ctx, s.longest.from, s.longest.to)
 	}
-	if s.freed > 0 {
+	if freed > 0 {
 		e.blobs.leftGarbage(id)
 	}
-	census := t.zones.census(now, limit)
-	census.Freed = s.freed
+	census := t.zones.Census(now, limit)
+	census.Freed = freed
 	if err == nil || errors.Is(err, storeapi.ErrDiskFull) { // a compaction makes room for the next sweep
 		err = errors.Join(err, e.compactor.afterSweep(ctx, t), e.Statistics.save(t, false))
 	}
 	return census, err
+}
+
+// sweepZones walks the zones that the table's statistics choose, and returns the bytes that it has freed.
+func (s *sweep) sweepZones(ctx context.Context, pace pacer) (freed int64, _ error) {
+	r := zones.Request{Purge: &s.purge, Now: s.dead.Horizon, Limit: s.due.Horizon, DiskFull: s.e.space.full.Load}
+	if s.t.series != nil {
+		r.Version = s.t.version.total()
+	}
+	r.Walk = func(lower, upper []byte, most int64) (zones.Count, []byte, error) {
+		s.zoneBytes = most
+		err := s.walk(ctx, lower, upper, pace)
+		return s.census, s.nextZone, err
+	}
+	return s.t.zones.Sweep(r)
 }
 
 // walk sweeps the keys between two bounds, or up to nextZone. Neither bound is inside a partition.
@@ -141,7 +152,7 @@ func (s *sweep) walk(ctx context.Context, lower, upper []byte, throttle pacer) (
 		task.Checkpoint()
 		return err
 	}
-	s.census, s.from, s.short, s.nextZone = emptyZoneCount, lower, nil, nil
+	s.census, s.from, s.short, s.nextZone = zones.EmptyCount, lower, nil, nil
 	if s.t.series != nil {
 		if upper, err = s.sweepSeries(ctx, pace); err != nil {
 			return err
@@ -281,7 +292,7 @@ func (s *sweep) countRow(key []byte, kept row.View) {
 		s.census.NewestDue = max(s.census.NewestDue, s.due.Newest(kept))
 	}
 	s.census.First, s.census.Ends = min(s.census.First, first), min(s.census.Ends, ends)
-	s.census.Expiring.addRow(kept, s.purge.FreeUpTo, s.second)
+	s.census.Expiring.AddRow(kept, s.purge.FreeUpTo, s.second)
 	s.count(key, kept, live, due)
 }
 
@@ -294,7 +305,7 @@ func (s *sweep) leavePartition() {
 	if first, _ := s.purge.HeaderDue(s.header); first <= s.purge.Horizon || !bytes.Equal(kept.Static, s.header.Static) {
 		s.doomed = append(s.doomed, doomedKey{key: s.headerKey})
 	}
-	s.census.Expiring.addRow(kept.Static, s.purge.FreeUpTo, s.second)
+	s.census.Expiring.AddRow(kept.Static, s.purge.FreeUpTo, s.second)
 	first, due := s.purge.HeaderDue(&kept)
 	_, ends := s.dead.HeaderDue(&live)
 	if due <= s.dead.Horizon {
@@ -453,4 +464,41 @@ func (s *sweep) rewriteMemory(t *memTable) error {
 		}
 	}
 	return nil
+}
+
+// sweptPartition is the partition under a sweep's cursor.
+type sweptPartition struct {
+	prefix []byte // empty: there is none
+	before storeapi.Census
+	ranges int    // the range tombstones that stay
+	key    []byte // scratch
+}
+
+// enter is called before each key. It reports false if the zone is full, and the key begins the next one.
+func (s *sweep) enter(key []byte) bool {
+	p := &s.partition
+	if s.t.series != nil || len(p.prefix) > 0 && bytes.HasPrefix(key, p.prefix) {
+		return true
+	}
+	sameToken := len(p.prefix) >= keys.FixedBytes && bytes.HasPrefix(key, p.prefix[:keys.FixedBytes])
+	s.endPartition()
+	switch prefix := key[:keys.Split(key)]; {
+	case s.census.Bytes < s.zoneBytes || len(prefix) == len(key):
+		p.prefix, p.before = append(p.prefix, prefix...), s.census.Census
+	case sameToken:
+		s.nextZone = bytes.Clone(prefix)
+	default:
+		s.nextZone = bytes.Clone(prefix[:keys.FixedBytes])
+	}
+	return s.nextZone == nil
+}
+
+// endPartition finishes the partition's header, and counts the partition.
+func (s *sweep) endPartition() {
+	s.leavePartition()
+	if p := &s.partition; len(p.prefix) > 0 {
+		token, key, _ := keys.Parse(p.key[:0], p.prefix)
+		s.census.EndPartition(token, key, &p.before, max(0, p.ranges-1))
+		p.prefix, p.key, p.ranges = p.prefix[:0], key, 0
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -52,14 +53,15 @@ type table struct {
 	memory *memTable    // nil: on disk
 	series *seriesStore // nil: an ordinary table
 
-	indexes atomic.Pointer[[]*index]    // nil: it has none
-	tags    atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
-	changed atomic.Pointer[changed.Log] // nil: nobody has asked for them
-	purge   atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
-	run     atomic.Pointer[run]         // that a sweep looks at; nil: none
-	zones   zoneMap
-	rowSize rowSize
-	large   largeWrites
+	indexes   atomic.Pointer[[]*index]    // nil: it has none
+	tags      atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
+	changed   atomic.Pointer[changed.Log] // nil: nobody has asked for them
+	purge     atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
+	run       atomic.Pointer[run]         // that a sweep looks at; nil: none
+	zones     zones.Map
+	zoneEntry zoneEntry
+	rowSize   rowSize
+	large     largeWrites
 
 	unflushed unflushed
 

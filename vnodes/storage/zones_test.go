@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -222,33 +223,6 @@ func TestFruitlessSweepsRest(t *testing.T) {
 	})
 }
 
-func TestExpiryHistogramIsBoundedAndNeverEarly(t *testing.T) {
-	var h expiryHistogram
-	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(1000) {
-		h.add(expiryBucket{int64(n + 1), 1})
-	}
-	for now := range int64(1001) {
-		if got := h.upTo(now); got > now || got < now-100 || len(h) > maxExpiryBuckets {
-			t.Fatalf("%d bytes at %d, in %d buckets", got, now, len(h))
-		}
-	}
-}
-
-func TestBytesOfZones(t *testing.T) {
-	z := zone{From: []byte{0, 0, 0, 1}, Garbage: 30}
-	z.Count = zoneCount{
-		storeapi.Census{Rows: 1, Bytes: 2, Waiting: 3, DeadBytes: 4, Due: 5, Newest: 6, NewestDue: 7, Freed: 0}, 8, 9, 10, 11, 12, 13, 14, 15, expiryHistogram{{16, 17}}, 18, 1,
-		ranking{{Token: 19, Key: []byte("k"), Value: 20}}, nil,
-	}
-	z.Since = zoneChanges{true, false, 21, 22, 23, 24, 25, 26, 27, expiryHistogram{{28, 29}}}
-	saved := &savedZones{[]row.ColumnID{2}, row.Hidden{3: 4}, []*zone{&z}}
-	const want = "019391028103049194c404000000019e98010203040506070008090a0b0c0d0e0f9192101112cb3ff0000000000000" +
-		"919313c4016b14c09ac3c215161718191a1b91921c1d1e"
-	if got := saved.encode(); fmt.Sprintf("%x", got) != want || !reflect.DeepEqual(decodeZones(got), saved) {
-		t.Errorf("got %x, which decodes as %+v", got, decodeZones(got))
-	}
-}
-
 func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	z := &zonedTable{openTest(t, disk.Crashable()), t}
 	defer func() { check(t, z.Close()) }()
@@ -265,7 +239,7 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	}
 	readAll(t, z.Engine, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
 	s := z.Statistics.Of(testTable, testNow*1e6)
-	if len(s.Largest) != maxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
+	if len(s.Largest) != zones.MaxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
 		s.MaxPartitionBytes() < 2945 ||
 		!reflect.DeepEqual(s.MostTombstones, []storeapi.RankedPartition{{Token: 7, Key: []byte(uint32Key(7)), Value: 5}}) {
 		t.Errorf("got %+v", s)

@@ -1,4 +1,4 @@
-package storage
+package zones
 
 import (
 	"bytes"
@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// maxExpiryBuckets bounds an expiryHistogram, and a TTL is divided into at least bucketsPerTTL of them.
+	// maxExpiryBuckets bounds an Expiries, and a TTL is divided into at least bucketsPerTTL of them.
 	maxExpiryBuckets = 32
 	bucketsPerTTL    = 8
-	// maxRanked is the length of a ranking, and maxRankedKey that of the longest key that it keeps.
-	maxRanked    = 10
+	// MaxRanked is the length of a ranking, and maxRankedKey that of the longest key that it keeps.
+	MaxRanked    = 10
 	maxRankedKey = 256
 )
 
-// zoneCount is what the last sweep left in a zone. Times are timestamps, except where noted.
-type zoneCount struct {
+// Count is what the last sweep left in a zone. Times are timestamps, except where noted.
+type Count struct {
 	storeapi.Census `msgpack:",noinline"`
 
 	At, Limit  int64 // the sweep's now and limit
@@ -33,15 +33,16 @@ type zoneCount struct {
 	Horizons uint64 // hashOfHorizons of the sweep; 0: parts of the zone had different sweeps
 
 	LiveRows, LivePartitions int64
-	Expiring                 expiryHistogram
+	Expiring                 Expiries
 	ExpiredBytes             int64   // the part of Expiring that is in DeadBytes
 	Growth                   float64 // the share of the bytes written before the sweep that overwrote nothing
 	Largest, MostTombstones  ranking
 }
 
-var emptyZoneCount = zoneCount{Census: storeapi.EmptyCensus, First: row.Never, Ends: row.Never, NextExpiry: row.Never, Growth: 1}
+// EmptyCount is the count of a zone without rows.
+var EmptyCount = Count{Census: storeapi.EmptyCensus, First: row.Never, Ends: row.Never, NextExpiry: row.Never, Growth: 1}
 
-func (c *zoneCount) add(o *zoneCount) {
+func (c *Count) add(o *Count) {
 	c.Add(o.Census)
 	if c.Horizons != o.Horizons {
 		c.Horizons = 0
@@ -55,8 +56,8 @@ func (c *zoneCount) add(o *zoneCount) {
 	c.MostTombstones.add(o.MostTombstones...)
 }
 
-// zoneChanges is what was written to a zone since its last sweep began.
-type zoneChanges struct {
+// changes is what was written to a zone since its last sweep began.
+type changes struct {
 	Unknown bool // the zone has changed in a way that the other fields don't describe
 	Points  bool // the points of a series table have changed
 
@@ -65,12 +66,12 @@ type zoneChanges struct {
 	DeletedBytes int64 // estimates what the deletions of rows and partitions cover
 	RangeBytes   int64 // estimates the size of the partitions with new range deletions
 	Due, Newest  int64 // the lowest and the highest horizon at which a tombstone or an expiring cell goes
-	Expiring     expiryHistogram
+	Expiring     Expiries
 }
 
-var noZoneChanges = zoneChanges{Due: row.Never, Newest: row.NoDeletion}
+var noChanges = changes{Due: row.Never, Newest: row.NoDeletion}
 
-func (c *zoneChanges) add(o *zoneChanges) {
+func (c *changes) add(o *changes) {
 	c.Unknown = c.Unknown || o.Unknown
 	c.Rows, c.Bytes, c.Deletions = c.Rows+o.Rows, c.Bytes+o.Bytes, c.Deletions+o.Deletions
 	c.DeletedBytes, c.RangeBytes = c.DeletedBytes+o.DeletedBytes, c.RangeBytes+o.RangeBytes
@@ -78,17 +79,17 @@ func (c *zoneChanges) add(o *zoneChanges) {
 	c.Expiring.add(o.Expiring...)
 }
 
-// expiryHistogram has the bytes of values by their expiry, ascending. It rounds expiries up, and never down.
-type expiryHistogram []expiryBucket
+// Expiries has the bytes of values by their expiry, ascending. It rounds expiries up, and never down.
+type Expiries []expiryBucket
 
 type expiryBucket struct {
 	Until int64 // unix seconds
 	Bytes int64
 }
 
-// addRow adds the values of a row that expire after a time. It doesn't round an expiry across now. Both times are
+// AddRow adds the values of a row that expire after a time. It doesn't round an expiry across now. Both times are
 // unix seconds.
-func (h *expiryHistogram) addRow(v row.View, after, now int64) {
+func (h *Expiries) AddRow(v row.View, after, now int64) {
 	if !v.HasExpiry() {
 		return
 	}
@@ -106,7 +107,7 @@ func (h *expiryHistogram) addRow(v row.View, after, now int64) {
 	}
 }
 
-func (h *expiryHistogram) add(buckets ...expiryBucket) {
+func (h *Expiries) add(buckets ...expiryBucket) {
 	for _, b := range buckets {
 		i, found := slices.BinarySearchFunc(*h, b, func(x, y expiryBucket) int { return cmp.Compare(x.Until, y.Until) })
 		if found {
@@ -118,7 +119,7 @@ func (h *expiryHistogram) add(buckets ...expiryBucket) {
 }
 
 // shortened moves a bucket into the next one, where that delays the fewest bytes for the shortest time.
-func (h expiryHistogram) shortened() expiryHistogram {
+func (h Expiries) shortened() Expiries {
 	best, least := 0, math.Inf(1)
 	for i := range len(h) - 1 {
 		if delay := float64(h[i].Bytes) * float64(h[i+1].Until-h[i].Until); delay < least {
@@ -130,7 +131,7 @@ func (h expiryHistogram) shortened() expiryHistogram {
 }
 
 // upTo returns the bytes that have expired at a time.
-func (h expiryHistogram) upTo(now int64) (sum int64) {
+func (h Expiries) upTo(now int64) (sum int64) {
 	for i := 0; i < len(h) && h[i].Until <= now; i++ {
 		sum += h[i].Bytes
 	}
@@ -141,7 +142,7 @@ func (h expiryHistogram) upTo(now int64) (sum int64) {
 type ranking []storeapi.RankedPartition
 
 func (r ranking) admits(value int64) bool {
-	return value > 0 && (len(r) < maxRanked || value > r[maxRanked-1].Value)
+	return value > 0 && (len(r) < MaxRanked || value > r[MaxRanked-1].Value)
 }
 
 // add copies the keys that it keeps.
@@ -154,14 +155,14 @@ func (r *ranking) add(partitions ...storeapi.RankedPartition) {
 			p.Key = nil
 		}
 		p.Key = bytes.Clone(p.Key)
-		*r = append((*r)[:min(len(*r), maxRanked-1)], p)
+		*r = append((*r)[:min(len(*r), MaxRanked-1)], p)
 		slices.SortStableFunc(*r, func(a, b storeapi.RankedPartition) int { return cmp.Compare(b.Value, a.Value) })
 	}
 }
 
-// endPartition counts a partition. before is the census at its beginning. uncounted is the number of tombstones that
+// EndPartition counts a partition. before is the census at its beginning. uncounted is the number of tombstones that
 // the census lacks, because it counts a header as one row.
-func (c *zoneCount) endPartition(token vnodes.Token, key []byte, before *storeapi.Census, uncounted int) {
+func (c *Count) EndPartition(token vnodes.Token, key []byte, before *storeapi.Census, uncounted int) {
 	if c.Bytes-c.DeadBytes > before.Bytes-before.DeadBytes {
 		c.LivePartitions++
 	}

@@ -1,9 +1,7 @@
-package storage
+package zones
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -49,12 +47,33 @@ const (
 	restFactor = 10
 )
 
-// worthwhileShare returns the deadShare that applies now.
-func (e *engineCore) worthwhileShare() int64 {
-	if e.space.full.Load() {
+// worthwhileShare returns the deadShare that applies to a disk.
+func worthwhileShare(diskFull bool) int64 {
+	if diskFull {
 		return fullDeadShare
 	}
 	return deadShare
+}
+
+// Request is what one sweep of a table is to do.
+type Request struct {
+	Purge      *row.Purge // what may be removed
+	Now, Limit int64      // timestamps: the present, and the highest horizon that is allowed now
+	Version    uint64     // of a series table: it changes with its points
+	DiskFull   func() bool
+
+	// Walk sweeps the keys from lower on, and counts what it leaves, even if it fails. It ends at upper, or else with
+	// the partition that brings the count to most bytes. next is then the key at which it has ended.
+	Walk func(lower, upper []byte, most int64) (left Count, next []byte, err error)
+}
+
+// pass is a Request that is running.
+type pass struct {
+	Request
+	zm       *Map
+	horizons uint64         // hashOfHorizons of Purge
+	swept    map[*zone]bool // so far
+	freed    int64          // bytes, in those zones
 }
 
 // grownAtLeast bounds grown from below, because the writes to a zone may have turned from updates to inserts.
@@ -65,29 +84,29 @@ func (z *zone) expiredAt(now int64) int64 {
 	return z.Count.Expiring.upTo(now) + z.grownAtLeast(z.Since.Expiring.upTo(now))
 }
 
-// applies reports whether there is a reason to sweep a zone. REQUIRES: zoneMap.mu.
-func (s *sweep) applies(why sweepReason, i int) bool {
-	z := s.t.zones.mu.zones[i]
+// applies reports whether there is a reason to sweep a zone. REQUIRES: Map.mu.
+func (s *pass) applies(why sweepReason, i int) bool {
+	z := s.zm.mu.zones[i]
 	c, since := &z.Count, &z.Since
-	expired, much := z.expiredAt(s.purge.FreeUpTo), z.bytes()/s.e.worthwhileShare()
+	expired, much := z.expiredAt(s.Purge.FreeUpTo), z.bytes()/worthwhileShare(s.DiskFull())
 	switch why {
 	case sweepRequired:
 		return since.Unknown || expired > much || s.purges(i, c.Due, since.Due)
 	case sweepDeleted:
 		return expired+since.DeletedBytes+since.RangeBytes > much
 	case sweepGrown:
-		age := s.dead.Horizon - c.At
+		age := s.Now - c.At
 		return z.grownAtLeast(since.Bytes) > c.Bytes || max(age, -age) > maxCountAge.Microseconds()
 	default:
-		return since.Points || z.outdated(s.dead.Horizon, s.due.Horizon) || s.purges(i, c.First, row.Never) ||
-			c.NextExpiry <= s.purge.FreeUpTo || since.Rows+since.Deletions > 0 && z.bytes() <= tinyZoneBytes
+		return since.Points || z.outdated(s.Now, s.Limit) || s.purges(i, c.First, row.Never) ||
+			c.NextExpiry <= s.Purge.FreeUpTo || since.Rows+since.Deletions > 0 && z.bytes() <= tinyZoneBytes
 	}
 }
 
 // purges reports whether the horizon has reached what was counted in a zone, or what was written to it since.
-func (s *sweep) purges(i int, counted, written int64) bool {
-	zones, highest := s.t.zones.mu.zones, s.purge.Horizon
-	if split := s.purge.Split; split != nil {
+func (s *pass) purges(i int, counted, written int64) bool {
+	zones, highest := s.zm.mu.zones, s.Purge.Horizon
+	if split := s.Purge.Split; split != nil {
 		first, last := vnodes.MinToken, vnodes.MaxToken
 		if i > 0 {
 			first = keys.TokenOfBound(zones[i].From)
@@ -113,8 +132,8 @@ func hashOfHorizons(p *row.Purge) uint64 {
 }
 
 // choose returns the zones that have a reason to be swept, in the order in which they should be.
-func (s *sweep) choose(why sweepReason) (chosen []*zone) {
-	zm := &s.t.zones
+func (s *pass) choose(why sweepReason) (chosen []*zone) {
+	zm := s.zm
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	for i, z := range zm.mu.zones {
@@ -132,54 +151,53 @@ func (s *sweep) choose(why sweepReason) (chosen []*zone) {
 }
 
 // followTable notes the changes that are not mutations.
-func (s *sweep) followTable() {
-	zm := &s.t.zones
+func (s *pass) followTable() {
+	zm := s.zm
 	was := zm.columns.Load()
-	if !slices.Equal(was.Dropped, s.purge.Dropped) || !maps.Equal(was.Hidden, s.purge.Hidden) {
-		zm.setColumns(s.purge.Dropped, s.purge.Hidden)
-		zm.forget(s.t.id, allTokens)
+	if !slices.Equal(was.Dropped, s.Purge.Dropped) || !maps.Equal(was.Hidden, s.Purge.Hidden) {
+		zm.setColumns(s.Purge.Dropped, s.Purge.Hidden)
+		zm.Forget(vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken})
 	}
-	if s.t.series != nil {
-		if version := s.t.version.total(); version != zm.version {
-			zm.version = version
-			zm.touch()
-		}
+	if zm.isSeries && s.Version != zm.version {
+		zm.version = s.Version
+		zm.Touch()
 	}
-	full := s.e.space.full.Load()
+	full := s.DiskFull()
 	if full && !zm.wasFull {
-		zm.restUntil[sweepDeleted], zm.unsure = time.Time{}, true
+		zm.restUntil[sweepDeleted], zm.Unsure = time.Time{}, true
 	}
 	zm.wasFull = full
 }
 
-// sweepZones sweeps the zones that are worth it, each at most once. REQUIRES: zoneMap.turn.
-func (s *sweep) sweepZones(ctx context.Context, pace pacer) error {
-	zm := &s.t.zones
+// Sweep walks the zones that are worth it, each at most once, and returns the bytes that it has freed.
+// REQUIRES: the turn.
+func (zm *Map) Sweep(r Request) (freed int64, _ error) {
+	s := pass{Request: r, zm: zm, horizons: hashOfHorizons(r.Purge), swept: map[*zone]bool{}}
 	s.followTable()
 	for why := range sweepReasons {
 		for _, z := range s.choose(why) {
 			if time.Now().Before(zm.restUntil[why]) {
 				break
 			}
-			left, err := s.sweepZone(ctx, z, pace)
+			left, err := s.sweepZone(z)
 			if err != nil {
-				return err
+				return s.freed, err
 			}
-			if why != sweepRequired && left.Freed <= left.Bytes/(2*s.e.worthwhileShare()) {
+			if why != sweepRequired && left.Freed <= left.Bytes/(2*worthwhileShare(s.DiskFull())) {
 				zm.rest(why, &left)
 			}
 		}
 	}
 	zm.joinSmall()
-	return nil
+	return s.freed, nil
 }
 
 // rest delays the next sweep for a reason, by the cost of the last one. REQUIRES: turn.
-func (zm *zoneMap) rest(why sweepReason, read *storeapi.Census) {
+func (zm *Map) rest(why sweepReason, read *storeapi.Census) {
 	rest := time.Duration(read.Rows)*restPerRow + time.Duration(read.Bytes)*restPerByte
 	if zm.wasFull {
 		rest /= restFactor
-	} else if why == sweepOutdated && read.Bytes > 2*minZoneBytes {
+	} else if why == sweepOutdated && read.Bytes > 2*zm.minBytes {
 		rest *= restFactor
 	}
 	if earliest := time.Now().Add(-restCredit); zm.restUntil[why].Before(earliest) {
@@ -189,37 +207,38 @@ func (zm *zoneMap) rest(why sweepReason, read *storeapi.Census) {
 }
 
 // sweepZone sweeps a zone, and divides it if it has grown. The result's Freed includes what row tombstones replaced.
-func (s *sweep) sweepZone(ctx context.Context, z *zone, pace pacer) (storeapi.Census, error) {
-	zm := &s.t.zones
+func (s *pass) sweepZone(z *zone) (storeapi.Census, error) {
+	zm := s.zm
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	before, first, total := *z, zm.find(z.From), storeapi.EmptyCensus
 	upper, next := zm.end(first), first
-	zm.unsure = zm.unsure || z.Since.Unknown
+	zm.Unsure = zm.Unsure || z.Since.Unknown
 	for more := true; more; next++ {
 		z = zm.mu.zones[next]
-		z.Count.Census, z.Since = z.census(s.dead.Horizon, s.due.Horizon), noZoneChanges
-		if s.zoneBytes = zm.zoneBytes(); s.t.series != nil {
-			s.zoneBytes = math.MaxInt64
+		z.Count.Census, z.Since = z.census(s.Now, s.Limit), noChanges
+		most := zm.zoneBytes()
+		if zm.isSeries {
+			most = math.MaxInt64
 		}
 		zm.mu.Unlock()
-		err := s.walk(ctx, z.From, upper, pace)
+		left, nextZone, err := s.Walk(z.From, upper, most)
 		zm.mu.Lock()
 		zm.mu.changed, s.swept[z] = true, true
-		freed := s.census.Freed
+		freed := left.Freed
 		z.Garbage, s.freed, total.Freed = z.Garbage+freed, s.freed+freed, total.Freed+freed
 		if err != nil {
 			z.Since.Unknown = true
 			return total, err
 		}
-		if more = s.nextZone != nil; more {
-			rest := &zone{From: s.nextZone, Count: emptyZoneCount, Since: noZoneChanges}
-			rest.Count.At, rest.Count.Bytes = z.Count.At, max(0, z.Count.Bytes-s.census.Bytes-freed)
+		if more = nextZone != nil; more {
+			rest := &zone{From: nextZone, Count: EmptyCount, Since: noChanges}
+			rest.Count.At, rest.Count.Bytes = z.Count.At, max(0, z.Count.Bytes-left.Bytes-freed)
 			zm.mu.zones = slices.Insert(zm.mu.zones, next+1, rest)
 		}
-		z.Count = s.census
-		z.Count.At, z.Count.Limit, z.Count.Horizons, z.Count.Freed = s.dead.Horizon, s.due.Horizon, s.horizons, 0
-		z.Count.ExpiredBytes = z.Count.Expiring.upTo(s.second)
+		z.Count = left
+		z.Count.At, z.Count.Limit, z.Count.Horizons, z.Count.Freed = s.Now, s.Limit, s.horizons, 0
+		z.Count.ExpiredBytes = z.Count.Expiring.upTo(time.UnixMicro(s.Now).Unix())
 		total.Add(z.Count.Census)
 	}
 	total.Freed += before.explain(total.Bytes+total.Freed, zm.mu.zones[first:next])
@@ -242,57 +261,4 @@ func (z *zone) explain(found int64, pieces []*zone) (garbage int64) {
 		piece.Garbage += garbage / int64(len(pieces))
 	}
 	return garbage
-}
-
-// sweptPartition is the partition under a sweep's cursor.
-type sweptPartition struct {
-	prefix []byte // empty: there is none
-	before storeapi.Census
-	ranges int    // the range tombstones that stay
-	key    []byte // scratch
-}
-
-// enter is called before each key. It reports false if the zone is full, and the key begins the next one.
-func (s *sweep) enter(key []byte) bool {
-	p := &s.partition
-	if s.t.series != nil || len(p.prefix) > 0 && bytes.HasPrefix(key, p.prefix) {
-		return true
-	}
-	sameToken := len(p.prefix) >= keys.FixedBytes && bytes.HasPrefix(key, p.prefix[:keys.FixedBytes])
-	s.endPartition()
-	switch prefix := key[:keys.Split(key)]; {
-	case s.census.Bytes < s.zoneBytes || len(prefix) == len(key):
-		p.prefix, p.before = append(p.prefix, prefix...), s.census.Census
-	case sameToken:
-		s.nextZone = bytes.Clone(prefix)
-	default:
-		s.nextZone = bytes.Clone(prefix[:keys.FixedBytes])
-	}
-	return s.nextZone == nil
-}
-
-// endPartition finishes the partition's header, and counts the partition.
-func (s *sweep) endPartition() {
-	s.leavePartition()
-	if p := &s.partition; len(p.prefix) > 0 {
-		token, key, _ := keys.Parse(p.key[:0], p.prefix)
-		s.census.endPartition(token, key, &p.before, max(0, p.ranges-1))
-		p.prefix, p.key, p.ranges = p.prefix[:0], key, 0
-	}
-}
-
-// MuchExpired reports whether a third of a table is values that have expired at a time, in unix seconds. Nearly all
-// zones of a table with evenly spread writes are then worth a sweep, and one compaction serves them all.
-func (st *Statistics) MuchExpired(id row.StorageID, now int64) bool {
-	t := st.tables.Load().kinds.get(id)
-	if t == nil {
-		return false
-	}
-	t.zones.mu.Lock()
-	defer t.zones.mu.Unlock()
-	var expired, total int64
-	for _, z := range t.zones.mu.zones {
-		expired, total = expired+z.expiredAt(now), total+z.bytes()
-	}
-	return expired > max(minZoneBytes, total/(deadShare-1))
 }

@@ -1,7 +1,11 @@
-package storage
+// Package zones divides a table into zones, keeps statistics of their tombstones and expired cells, and chooses which
+// of them are swept and compacted. It does no I/O, and can't make a sweep remove anything. Start reading at Map, then
+// Map.Sweep.
+package zones
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"sort"
 	"sync"
@@ -9,35 +13,34 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// minZoneBytes is the size of a zone, before compression. A table that would have more than zonesPerTable of them
-// has larger ones.
-var minZoneBytes = min(baseFileBytes, sizes.Vary[int64]("storage.minZoneBytes", 4<<20, 256))
-
+// zonesPerTable is the number of zones beyond which a table has larger ones.
 const zonesPerTable = 1024
 
-// zoneMap divides a table into zones of about an SSTable's size, and has their statistics. SWEEPS.md has the design.
+// Map divides a table into zones of about an SSTable's size, and has their statistics. DESIGN.md has the design.
 //
 // Invariants:
 //  1. The zones cover the table, and no partition is in two of them. A series table has one zone.
 //  2. Every acknowledged tombstone and expiry is in its zone's Count or Since, unless the zone is Unknown or is being
 //     swept. A write is noted after it is visible, and a sweep clears Since before it reads.
 //  3. Statistics only choose the zones that are swept. The sweep decides what to remove by the rows that it reads.
-type zoneMap struct {
+type Map struct {
 	columns atomic.Pointer[row.Purge] // the dropped columns of the last sweep; never nil
-	entry   zoneEntry
+
+	table    row.StorageID
+	isSeries bool
+	minBytes int64 // of a zone, before compression
 
 	// turn has capacity 1. A sweep holds it, and so has the following fields, and the right to change mu.zones.
 	turn      chan struct{}
 	restUntil [sweepReasons]time.Time
 	version   uint64 // of a series table, at the last sweep
 	wasFull   bool   // the disk was full at the last sweep
-	unsure    bool   // the Garbage of some zones may be too low
+	Unsure    bool   // the garbage of some zones may be too low
 
 	mu struct {
 		sync.Mutex
@@ -46,43 +49,67 @@ type zoneMap struct {
 	}
 }
 
-// zone is the keys from From up to the next zone. Its fields are exported for msgpack, and zoneMap.mu guards them.
+// zone is the keys from From up to the next zone. Its fields are exported for msgpack, and Map.mu guards them.
 type zone struct {
 	From    []byte
-	Count   zoneCount
-	Since   zoneChanges
+	Count   Count
+	Since   changes
 	Garbage int64 // bytes that reads no longer meet, but SSTables may still hold
 }
 
-func (zm *zoneMap) init(id row.StorageID) {
-	lower, _ := keys.TableSpan(id)
-	zm.turn = make(chan struct{}, 1)
-	zm.setColumns(nil, nil)
-	zm.mu.zones = []*zone{{From: lower, Count: emptyZoneCount, Since: noZoneChanges}}
-	zm.mu.zones[0].Since.Unknown = true
+// Init precedes all other calls. minBytes is the size of a small table's zones. Without saved zones, the table is one
+// zone that is unknown.
+func (zm *Map) Init(id row.StorageID, isSeries bool, minBytes int64, saved *Saved) {
+	zm.table, zm.isSeries, zm.minBytes, zm.turn = id, isSeries, minBytes, make(chan struct{}, 1)
+	if saved == nil {
+		lower, _ := keys.TableSpan(id)
+		zm.setColumns(nil, nil)
+		zm.mu.zones = []*zone{{From: lower, Count: EmptyCount, Since: noChanges}}
+		zm.mu.zones[0].Since.Unknown = true
+		return
+	}
+	zm.mu.zones = saved.Zones
+	zm.setColumns(saved.Dropped, saved.Hidden)
+	if isSeries { // saved zones may lack points
+		zm.Touch()
+		zm.rest(sweepOutdated, &saved.Zones[0].Count.Census)
+	}
 }
 
-func (zm *zoneMap) setColumns(dropped []row.ColumnID, hidden row.Hidden) {
+// TakeTurn waits until no other sweep of the table runs.
+func (zm *Map) TakeTurn(ctx context.Context) error {
+	select {
+	case zm.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// EndTurn follows a successful TakeTurn.
+func (zm *Map) EndTurn() { <-zm.turn }
+
+func (zm *Map) setColumns(dropped []row.ColumnID, hidden row.Hidden) {
 	zm.columns.Store(&row.Purge{Horizon: row.Never - 1, Dropped: dropped, Hidden: hidden})
 }
 
 // find returns the index of the zone that has a key. REQUIRES: mu.
-func (zm *zoneMap) find(key []byte) int {
+func (zm *Map) find(key []byte) int {
 	zones := zm.mu.zones
 	return sort.Search(len(zones)-1, func(i int) bool { return bytes.Compare(zones[i+1].From, key) > 0 })
 }
 
 // end returns the upper bound of a zone. REQUIRES: mu or turn.
-func (zm *zoneMap) end(i int) []byte {
+func (zm *Map) end(i int) []byte {
 	if i+1 < len(zm.mu.zones) {
 		return zm.mu.zones[i+1].From
 	}
-	_, upper := keys.TableSpan(keys.TableOf(zm.mu.zones[0].From))
+	_, upper := keys.TableSpan(zm.table)
 	return upper
 }
 
-// note adds a visible write to the statistics of its zone.
-func (zm *zoneMap) note(m *row.Mutation) {
+// Note adds a visible write to the statistics of its zone.
+func (zm *Map) Note(m *row.Mutation) {
 	var scratch [64]byte
 	prefix := keys.AppendPrefix(scratch[:0], m.Storage, m.Token, m.Key)
 	zm.mu.Lock()
@@ -101,7 +128,7 @@ func (z *zone) noteRow(columns *row.Purge, v row.View, size int64) {
 	c := &z.Since
 	if _, due := columns.Due(v); due != row.Never {
 		c.Due, c.Newest = min(c.Due, due), max(c.Newest, columns.Newest(v))
-		c.Expiring.addRow(v, 0, 0)
+		c.Expiring.AddRow(v, 0, 0)
 		if !storeapi.HasValues(v) {
 			c.Deletions, c.DeletedBytes = c.Deletions+1, c.DeletedBytes+z.meanRowBytes()
 			return
@@ -115,7 +142,7 @@ func (z *zone) noteHeader(columns *row.Purge, m *row.Mutation, size int64) {
 	h, _ := row.DecodeHeader(m.Header) // a sweep reports a header that can't be decoded
 	if _, due := columns.HeaderDue(&h); due != row.Never {
 		c.Due, c.Newest = min(c.Due, due), max(c.Newest, columns.HeaderNewest(&h))
-		c.Expiring.addRow(h.Static, 0, 0)
+		c.Expiring.AddRow(h.Static, 0, 0)
 	}
 	switch {
 	case h.Deletion != row.NoDeletion:
@@ -148,37 +175,37 @@ func (z *zone) partitionBytes(m *row.Mutation) int64 {
 	return mean
 }
 
-// forget makes the next sweep read the zones of a token range.
-func (zm *zoneMap) forget(id row.StorageID, r vnodes.Range) {
+// Forget makes the next sweep read the zones of a token range.
+func (zm *Map) Forget(r vnodes.Range) {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	zm.mu.changed = true
 	for _, part := range keys.Unwrap(r) {
-		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
+		lower, upper := keys.AppendRangeBounds(nil, nil, zm.table, part)
 		for _, z := range zm.mu.zones[zm.find(lower) : zm.find(upper)+1] {
 			z.Since.Unknown = true
 		}
 	}
 }
 
-// touch notes that the points of a series table have changed.
-func (zm *zoneMap) touch() {
+// Touch notes that the points of a series table have changed.
+func (zm *Map) Touch() {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	zm.mu.zones[0].Since.Points = true
 }
 
 // zoneBytes returns the size at which a sweep ends a zone. REQUIRES: mu.
-func (zm *zoneMap) zoneBytes() int64 {
+func (zm *Map) zoneBytes() int64 {
 	var total int64
 	for _, z := range zm.mu.zones {
 		total += z.bytes()
 	}
-	return max(minZoneBytes, total/zonesPerTable)
+	return max(zm.minBytes, total/zonesPerTable)
 }
 
 // joinSmall joins neighbours that have become small. REQUIRES: turn.
-func (zm *zoneMap) joinSmall() {
+func (zm *Map) joinSmall() {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	most, joined := zm.zoneBytes()*3/2, zm.mu.zones[:1]
@@ -224,8 +251,8 @@ func (z *zone) outdated(now, limit int64) bool {
 	return min(c.Ends, z.Since.Due) <= now || now < c.Newest || !sameDue
 }
 
-// census adds up the zones.
-func (zm *zoneMap) census(now, limit int64) storeapi.Census {
+// Census adds up the zones.
+func (zm *Map) Census(now, limit int64) storeapi.Census {
 	zm.mu.Lock()
 	defer zm.mu.Unlock()
 	total := storeapi.EmptyCensus
@@ -233,4 +260,36 @@ func (zm *zoneMap) census(now, limit int64) storeapi.Census {
 		total.Add(z.census(now, limit))
 	}
 	return total
+}
+
+// MuchExpired reports whether a third of a table is values that have expired at a time, in unix seconds. Nearly all
+// zones of a table with evenly spread writes are then worth a sweep, and one compaction serves them all.
+func (zm *Map) MuchExpired(now int64) bool {
+	zm.mu.Lock()
+	defer zm.mu.Unlock()
+	var expired, total int64
+	for _, z := range zm.mu.zones {
+		expired, total = expired+z.expiredAt(now), total+z.bytes()
+	}
+	return expired > max(zm.minBytes, total/(deadShare-1))
+}
+
+// Statistics returns what the zones know of a table at a timestamp.
+func (zm *Map) Statistics(now int64) (s storeapi.TableStatistics) {
+	census := zm.Census(now, row.NoDeletion)
+	var largest, mostTombstones ranking
+	zm.mu.Lock()
+	defer zm.mu.Unlock()
+	for _, z := range zm.mu.zones {
+		largest.add(z.Count.Largest...)
+		mostTombstones.add(z.Count.MostTombstones...)
+		if at := time.UnixMicro(z.Count.At).UTC(); z.Count.At != 0 && at.After(s.Counted) {
+			s.Counted = at
+		}
+	}
+	if !s.Counted.IsZero() { // or the census has only the writes of this process
+		s.LiveBytes, s.DeadBytes = census.Bytes-census.DeadBytes, census.DeadBytes
+	}
+	s.Largest, s.MostTombstones = largest, mostTombstones
+	return s
 }
