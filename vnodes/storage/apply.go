@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -63,7 +64,7 @@ type write struct {
 	follow  follower
 	prefix  []byte
 	hot     []hotKey
-	vectors vectorWrites
+	vectors vectors.Writes
 	heads   headWrites
 	headers []*table // those whose first header this batch may carry
 	memory  bool     // some mutation is for a memory table
@@ -363,7 +364,7 @@ func (e *Engine) failCommit(w *write, ms []row.Mutation, err error, done func(er
 // afterVisible does what may wait until the write is visible.
 func (e *Engine) afterVisible(w *write) {
 	e.counts.writes.Add(1)
-	e.vectors.follow(&w.vectors)
+	e.Vectors.Follow(&w.vectors)
 	for _, id := range w.overwritten {
 		e.blobs.leftGarbage(id)
 	}

@@ -64,7 +64,11 @@ func TestAReplacedRangeIsUnknownAndThenChanged(t *testing.T) {
 		t.Error("only the range must be unknown")
 	}
 	end()
-	if got := tokenRangesOf(changedSince(t, e, testTable, version)); !slices.Equal(got, keys.Unwrap(wrapping)) {
+	var got []vnodes.Range
+	for _, in := range changedSince(t, e, testTable, version) {
+		got = append(got, in.Tokens())
+	}
+	if !slices.Equal(got, keys.Unwrap(wrapping)) {
 		t.Errorf("changed: %v", got)
 	}
 	version, in := versionNow(e), e.NewIngest(testTable, everything, 0)

@@ -90,11 +90,11 @@ func (e *engineCore) unlessEnding(err error) error {
 }
 
 // applyBuilt makes entries visible, unless the index is gone: a drop waits for this, and deletes them too.
-func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
+func (e *engineCore) applyBuilt(gone *atomic.Bool, batch *pebble.Batch) error {
 	stripe := &e.hot.stripes[0] // any: a drop takes all
 	stripe.RLock()
 	defer stripe.RUnlock()
-	if x.gone.Load() {
+	if gone.Load() {
 		return storeapi.ErrDropped
 	}
 	defer e.dead.BeginBatch(batch).End()

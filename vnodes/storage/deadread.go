@@ -190,7 +190,7 @@ func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	for ; rows.inside; r.ok = rows.move(rows.step) {
 		key := r.cur.key()
 		if key[len(r.prefix)] != keys.MarkerRow {
-			return true, unknownMarker(key)
+			return true, keys.UnknownMarker(key)
 		}
 		if done, err = r.row(key[len(r.prefix)+1:]); done || err != nil || s.IsPoint() {
 			return done, err

@@ -23,6 +23,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/stall"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -142,7 +143,7 @@ type Engine struct {
 	Integrity   Integrity
 	Tablespaces Tablespaces
 	Statistics  Statistics
-	vectors     vectorIndexes
+	Vectors     *vectors.Searcher
 	seals       seals
 	series      seriesTables
 	blobs       blobs
@@ -193,8 +194,11 @@ func Open(o Options) (*Engine, error) {
 		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.Indexes, series: &e.series,
 		drop: make(chan struct{}, 1), flushed: make(chan struct{}, 1),
 	}
-	e.Indexes.init(core, e, &e.vectors, e.Sync)
-	e.vectors.init(core, e, e.Indexes.sweepSoon)
+	e.Vectors = vectors.New(vectors.Options{
+		Store: vectorStore{e}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
+		PageRows: buildRows, MaxStale: maxStaleEntries, RetryAfter: buildRetry,
+	})
+	e.Indexes.init(core, e, e.Vectors, e.Sync)
 	e.seals.init(core)
 	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
 	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
@@ -211,7 +215,7 @@ func Open(o Options) (*Engine, error) {
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
-	e.vectors.show(o.Metrics)
+	e.Vectors.Show(o.Metrics)
 	e.seals.merger.show(o.Metrics)
 	e.series.show(o.Metrics)
 	e.Tablespaces.show(o.Metrics)
@@ -232,7 +236,7 @@ func (e *Engine) startJobs(o *Options) {
 	}
 	e.compression.start()
 	e.Indexes.start(o.Still || o.scrubbing)
-	e.vectors.start()
+	jobs.Start(e.Vectors.Builder())
 	e.collapser.start()
 	jobs.Go(e.ramp.run)
 	jobs.Go(e.watchPace)

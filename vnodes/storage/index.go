@@ -12,6 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -27,7 +28,7 @@ import (
 type Indexes struct {
 	part
 	rows    pageReader
-	vectors *vectorIndexes
+	vectors *vectors.Searcher
 	sync    func() error // Engine.Sync
 
 	turns   rowTurns
@@ -43,7 +44,7 @@ type Indexes struct {
 	rowsChecked atomic.Int64 // by the sweeper
 }
 
-func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes, sync func() error) {
+func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectors.Searcher, sync func() error) {
 	si.engineCore, si.rows, si.vectors, si.sync = core, rows, vectors, sync
 	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
 	si.doubted, si.met = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -60,6 +61,7 @@ func (si *Indexes) start(still bool) {
 type index struct {
 	storeapi.Index
 	*indexState
+	vectors *vectors.Index // with Vector
 }
 
 // indexState outlasts changes of the schema that leave the index as it is.
@@ -69,8 +71,6 @@ type indexState struct {
 	place atomic.Uint64 // how many tokens its build has passed
 	since time.Time     // when this process heard of it
 	walk  indexWalk
-
-	vectors *vectorIndex // with Vector
 }
 
 // appendTerm appends the prefix that all entries of a value share.
@@ -148,7 +148,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	var key []byte
 	var all *[]*index  // of the last mutation's table
 	var blind []*index // those of them without ReadsRows
-	w.vectors = vectorWrites{}
+	w.vectors = vectors.Writes{}
 	for i := range ms {
 		m := &ms[i]
 		indexes := tables.kinds.get(m.Storage).indexes.Load()
@@ -168,7 +168,11 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 		}
 		for j := range m.Rows {
 			key = addEntries(w.batch, blind, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
-			w.addVectors(blind, &m.Rows[j])
+			for _, x := range blind {
+				if x.Vector != nil {
+					w.vectors.Add(x.vectors, w.batch, w.prefix, &m.Rows[j])
+				}
+			}
 		}
 	}
 }
@@ -185,16 +189,18 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 	for _, x := range change.Indexes {
 		t := next.kinds.get(x.Table)
 		if t != nil && t.series != nil && x.Static {
-			tags[x.Table] = append(tags[x.Table], &index{x, &indexState{}}) // never ready, so no read looks for entries
+			tags[x.Table] = append(tags[x.Table], &index{Index: x, indexState: &indexState{}}) // never ready, so no read looks for entries
 		}
 		if t == nil || t.memory != nil || t.series != nil {
 			continue // memory tables and series tables are scanned
 		}
-		kept := &index{x, &indexState{since: time.Now()}}
+		kept := &index{Index: x, indexState: &indexState{since: time.Now()}}
+		var keptVectors *vectors.Index
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column && !was.gone.Load() {
-			kept.indexState = was.indexState
-		} else if x.Vector != nil {
-			if err := si.vectors.open(kept); err != nil {
+			kept.indexState, keptVectors = was.indexState, was.vectors
+		}
+		if x.Vector != nil {
+			if err := si.openVectors(kept, keptVectors); err != nil {
 				return err
 			}
 		}
@@ -216,7 +222,7 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 		if now := next.indexes[was.ID]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
 			if was.Vector != nil {
-				si.vectors.lists.retireAll(was)
+				si.vectors.Drop(was.vectors)
 			}
 		}
 	}

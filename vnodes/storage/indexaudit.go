@@ -93,7 +93,7 @@ func (a *audit) someRows() (done bool, err error) {
 		return false, err
 	}
 	a.owner.space.wrote(missing.Len())
-	return done, a.owner.applyBuilt(a.x, missing)
+	return done, a.owner.applyBuilt(&a.x.gone, missing)
 }
 
 // lookFor adds those of the wanted entries to missing that the index lacks. The entries of a row are adjacent.

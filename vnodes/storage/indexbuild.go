@@ -213,7 +213,7 @@ func (b *build) write(batch *pebble.Batch) error {
 	si.space.wrote(batch.Len())
 	b.task.Wait(func() { si.pace.await(batch.Len()) })
 	b.task.Checkpoint()
-	return si.applyBuilt(b.x, batch)
+	return si.applyBuilt(&b.x.gone, batch)
 }
 
 // stepRows passes a checkpoint, and returns how many rows or entries may come before the next one.

@@ -180,7 +180,7 @@ func (r *reader) readEntry(t *table, place []byte) (err error) {
 	r.seek = append(binary.BigEndian.AppendUint32(r.seek[:0], uint32(t.id)), place...)
 	n := 0
 	if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], r.seek); n == 0 {
-		return unknownMarker(r.seek)
+		return keys.UnknownMarker(r.seek)
 	}
 	if r.match.index.Static {
 		return r.readFoundPartition(t, r.seek[:n])

@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -190,7 +191,7 @@ func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(
 // A row gains an entry only by a write that has the entry in its batch. Such a write is visible before the row is read,
 // or it takes the entry off the watch, or it is applied after the removal. So no live entry is removed.
 func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool) (int, error) {
-	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && isModelKey(one.key) })
+	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && vectors.IsModelKey(one.key) })
 	slices.SortFunc(entries, func(a, b entry) int {
 		return cmp.Or(bytes.Compare(x.origin(a), x.origin(b)), compareKeys(a, b))
 	})
@@ -259,7 +260,7 @@ func (x *index) origin(one entry) []byte {
 		return one.value
 	}
 	if x.Vector != nil {
-		return one.key[keys.Split(one.key)+1 : len(one.key)-hashBytes]
+		return vectors.OriginOf(one.key)
 	}
 	return one.key[keys.Split(one.key)+1:]
 }
@@ -279,7 +280,7 @@ func (x *index) lacking(r *rowReader, entries []entry) (lacking []entry, _ error
 		})
 	}
 	for i, one := range entries {
-		if !has[i] && (x.Vector == nil || !x.hasVectorOf(v, one.key)) {
+		if !has[i] && (x.Vector == nil || !x.vectors.HasVectorOf(v, one.key)) {
 			lacking = append(lacking, one)
 		}
 	}
@@ -303,7 +304,7 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 			continue
 		}
 		if x.Vector != nil {
-			s.vectors.noteChange(x)
+			s.vectors.NoteChange(x.vectors)
 		}
 		pending = append(pending, s.dead.BeginRemoval(one.key)...)
 		_ = b.Delete(one.key, nil) // fails only for indexed batches

@@ -114,7 +114,7 @@ func (si *Indexes) saveWalk(x *index) error {
 	value = binary.BigEndian.AppendUint64(value, uint64(x.walk.since.Unix()))
 	b := si.db.NewBatch()
 	_ = b.Set(walkKey(x.ID), append(value, x.walk.from...), nil) // fails only for indexed batches
-	if err := errors.Join(si.applyBuilt(x, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
+	if err := errors.Join(si.applyBuilt(&x.gone, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
 		return err
 	}
 	return nil

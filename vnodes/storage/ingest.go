@@ -147,7 +147,7 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 			return row.View(value).Check()
 		}
 		if key[n] != keys.MarkerHeader || n+1 != len(key) {
-			return unknownMarker(key)
+			return keys.UnknownMarker(key)
 		}
 		if c.header == nil {
 			c.header = new(operandMutation(key, value))

@@ -279,6 +279,6 @@ func (e *Engine) rebuildIndex(id row.StorageID) error {
 	}
 	e.tables.Store(&next)
 	background.Signal(e.Indexes.look)
-	background.Signal(e.vectors.look)
+	e.Vectors.Wake()
 	return nil
 }

@@ -56,7 +56,7 @@ func (e *Engine) readStored(ctx context.Context, spec *storeapi.ReadSpec, buf []
 		return e.Indexes.readView(ctx, spec, buf)
 	}
 	if spec.Nearest != nil {
-		return e.vectors.readNearest(ctx, spec, buf)
+		return e.Vectors.ReadNearest(ctx, spec, buf)
 	}
 	if spec.Samples != 0 && e.series.hasSamples(spec) {
 		return e.readSamples(ctx, spec, buf)
@@ -120,7 +120,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec,
 	return nil, e.readError(fmt.Sprintf("read storage id %d", spec.Storage), err)
 }
 
-// storefile.ReadWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
+// readWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
 func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(spec))
@@ -454,7 +454,7 @@ func (r *reader) readRange() error {
 		key := r.cur.key()
 		n := 0
 		if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], key); n == 0 || n == len(key) {
-			return unknownMarker(key)
+			return keys.UnknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
 		if !r.spec.Keys.Passes(r.partitionKey) {
@@ -492,10 +492,6 @@ func (r *reader) skipPartition() error {
 		r.stopHere(nil)
 	}
 	return r.steps.Add(r.ctx, 1)
-}
-
-func unknownMarker(key []byte) error {
-	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, keys.Formatter(key))
 }
 
 // leavePartition goes to the first entry of the next partition.
@@ -549,7 +545,7 @@ func (r *reader) readForward() (outside bool, err error) {
 			return true, nil
 		}
 		if key[head-1] != keys.MarkerRow {
-			return false, unknownMarker(key)
+			return false, keys.UnknownMarker(key)
 		}
 		clustering := key[head:]
 		if len(slices) > 0 {
@@ -626,7 +622,7 @@ func (r *reader) sliceBackward(s storeapi.Slice) (done bool, err error) {
 			return false, nil
 		}
 		if key[head-1] != keys.MarkerRow {
-			return false, unknownMarker(key)
+			return false, keys.UnknownMarker(key)
 		}
 		if done, err := r.row(key[head:]); done || err != nil {
 			return true, err

@@ -261,7 +261,7 @@ func (l *seriesList) addArea(w *seriesWalk, a area) {
 		if key := it.Key(); prefix == nil || !bytes.HasPrefix(key, prefix) {
 			name, _, ok := parseName(nil, key)
 			if !ok {
-				w.err = unknownMarker(key)
+				w.err = keys.UnknownMarker(key)
 			} else if w.t.series.closing.Load() {
 				w.err = storeapi.ErrClosed
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -214,7 +215,7 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 		ok := false
 		if p.settle && p.smalls.Valid() {
 			if name, p.room, ok = parseName(p.room, p.smalls.Key()); !ok {
-				return unknownMarker(p.smalls.Key())
+				return keys.UnknownMarker(p.smalls.Key())
 			}
 		}
 		if len(names) > 0 && (!ok || names[0].Compare(name) <= 0) {

@@ -158,7 +158,7 @@ func (s *sweep) rewriteChunks(p *packer, from []byte) (next []byte, read int, er
 		if len(p.prefix) == 0 || !bytes.HasPrefix(key, p.prefix) {
 			name, _, ok := parseName(nil, key)
 			if !ok {
-				return nil, 0, unknownMarker(key)
+				return nil, 0, keys.UnknownMarker(key)
 			}
 			w.goTo(name)
 			p.prefix = append(p.prefix[:0], key[:keys.Split(key)+1]...)

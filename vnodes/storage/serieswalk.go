@@ -217,7 +217,7 @@ func (w *seriesWalk) advance(a *listedArea) {
 	}
 	var ok bool
 	if a.next, a.room, ok = parseName(a.room, it.Key()); !ok {
-		w.err = unknownMarker(it.Key())
+		w.err = keys.UnknownMarker(it.Key())
 		return
 	}
 	i, _ := slices.BinarySearchFunc(w.order, a, func(x, y *listedArea) int {

@@ -255,7 +255,7 @@ func (s *sweep) look(ctx context.Context, upper []byte) (read int, err error) {
 func (s *sweep) meet(key, value []byte) error {
 	n := keys.Split(key)
 	if n == len(key) {
-		return unknownMarker(key)
+		return keys.UnknownMarker(key)
 	}
 	if !bytes.HasPrefix(s.headerKey, key[:n]) {
 		s.leavePartition()

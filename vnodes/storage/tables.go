@@ -176,14 +176,15 @@ func (e *Engine) ChangeTables(change TableChange) error {
 	next.setCodecs(old, &change, former)
 	e.tables.Store(next)
 	e.compression.follow(old, next, change.Tables)
-	e.vectors.sketches.keep(next)
+	e.Vectors.KeepTables(func(id row.StorageID) bool { return next.kinds.get(id) != nil })
 	for id := range next.inBlobs {
 		if !old.inBlobs[id] {
 			next.kinds.get(id).separated.Store(false)
 			e.blobs.leftGarbage(id)
 		}
 	}
-	looks := []chan struct{}{e.Indexes.look, e.vectors.look, e.compression.look, e.series.look, e.blobs.rewriter.look}
+	e.Vectors.Wake()
+	looks := []chan struct{}{e.Indexes.look, e.compression.look, e.series.look, e.blobs.rewriter.look}
 	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
 		looks = append(looks, e.dropper.drop)
 	}

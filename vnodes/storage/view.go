@@ -267,7 +267,7 @@ type rowReader struct {
 func (r *rowReader) locate(origin []byte) error {
 	key, n := append(binary.BigEndian.AppendUint32(r.prefix[:0], uint32(r.t.id)), origin...), 0
 	if r.at.Token, r.at.Key, n = keys.Parse(r.at.Key[:0], key); n == 0 {
-		return unknownMarker(key)
+		return keys.UnknownMarker(key)
 	}
 	r.prefix, r.at.Clustering = key[:n], key[n:]
 	return nil

@@ -54,7 +54,7 @@ func (r *reader) readDescending(t *table) error {
 	for r.ok = r.firstPartition(func() bool { return r.cur.seekLT(r.upper) }); r.ok && !r.stopped; {
 		key, n := r.cur.key(), 0
 		if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], key); n == 0 || n == len(key) {
-			return unknownMarker(key)
+			return keys.UnknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
 		r.from, r.to, r.resumed = nil, nil, false

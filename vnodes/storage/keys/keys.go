@@ -227,3 +227,8 @@ func TokenOfBound(key []byte) vnodes.Token {
 	copy(padded[:], key)
 	return vnodes.Token(binary.BigEndian.Uint64(padded[StorageBytes:]) ^ SignBit)
 }
+
+// UnknownMarker returns the error for a stored key that has no valid form.
+func UnknownMarker(key []byte) error {
+	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, Formatter(key))
+}

@@ -1,13 +1,11 @@
-package storage
+package vectors
 
 import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -48,7 +46,7 @@ const (
 )
 
 // vectorPageBytes bounds a page of the rows that a build reads.
-var vectorPageBytes = sizes.Vary("storage.vectorPageBytes", 256<<10, 256)
+var vectorPageBytes = sizes.Vary("vectors.vectorPageBytes", 256<<10, 256)
 
 // Where the steps of a build begin, as shares of its progress.
 const (
@@ -64,50 +62,47 @@ var vectorPage = fault.New("storage/vector-page")
 var errEnoughRows = errors.New("enough rows were read")
 
 // buildIsDue reports whether the builder should count the vectors of an index, or go on with a build.
-func (x *index) buildIsDue() bool {
-	s, changes, exact := x.vectors.state.Load(), x.vectors.changes.Load(), x.Vector.ExactRows
+func (x *Index) buildIsDue() bool {
+	s, changes, exact := x.kept.state.Load(), x.kept.changes.Load(), x.Vector.ExactRows
 	switch {
 	case s.vectors < 0 || s.next != nil:
 		return true
 	case s.current != nil:
 		return changes >= max(s.vectors, minRebuildChanges)
 	default:
-		return x.needsGeneration(s.vectors+changes) && (changes > exact/8 || x.vectors.crowded.Load())
+		return x.needsGeneration(s.vectors+changes) && (changes > exact/8 || x.kept.crowded.Load())
 	}
 }
 
-func (x *index) needsGeneration(vectors int64) bool {
-	return vectors > x.Vector.ExactRows || vectors > 0 && x.vectors.crowded.Load()
+func (x *Index) needsGeneration(vectors int64) bool {
+	return vectors > x.Vector.ExactRows || vectors > 0 && x.kept.crowded.Load()
 }
 
-// builder returns the job that builds vector indexes, one at a time.
-func (vi *vectorIndexes) builder() background.Job {
+// Builder returns the job that builds vector indexes, one at a time.
+func (sr *Searcher) Builder() background.Job {
 	warned := false
 	step := func(ctx context.Context, run *background.Run) (failed error) {
-		indexes := vi.tables.Load().indexes
-		for _, id := range slices.Sorted(maps.Keys(indexes)) {
-			if x := indexes[id]; x.Vector != nil {
-				b := vectorBuild{owner: vi, x: x}
-				if err := b.run(ctx); err != nil && !x.gone.Load() && !errors.Is(err, storeapi.ErrDropped) {
-					failed = err
-				}
+		for _, x := range sr.store.Indexes() {
+			b := vectorBuild{owner: sr, x: x}
+			if err := b.run(ctx); err != nil && !x.link.Gone.Load() && !errors.Is(err, storeapi.ErrDropped) {
+				failed = err
 			}
 		}
-		if failed = vi.unlessEnding(failed); failed != nil && !warned {
-			vi.logger.Warn("storage: the build of a vector index failed and will be retried", "err", failed)
+		if failed = sr.store.UnlessEnding(failed); failed != nil && !warned {
+			sr.options.Logger.Warn("storage: the build of a vector index failed and will be retried", "err", failed)
 		}
 		if warned = failed != nil; warned {
-			run.After(buildRetry)
+			run.After(sr.options.RetryAfter)
 		}
 		return failed
 	}
-	return background.Job{Name: "vector_index_build", Wake: vi.look, Step: step}
+	return background.Job{Name: "vector_index_build", Wake: sr.look, Step: step}
 }
 
 // vectorBuild is one look at one index.
 type vectorBuild struct {
-	owner *vectorIndexes
-	x     *index
+	owner *Searcher
+	x     *Index
 	job   context.Context // takes the progress, and has task
 	task  *sched.Task
 	page  []byte
@@ -119,7 +114,7 @@ func (b *vectorBuild) run(ctx context.Context) (err error) {
 	b.job, b.task = ctx, task
 	defer budget.Recover(&err, "building a vector index")
 	defer b.owner.progress.Store(0)
-	v, begun := b.x.vectors, time.Now()
+	v, begun := b.x.kept, time.Now()
 	if err := b.deleteOld(); err != nil {
 		return err
 	}
@@ -127,7 +122,7 @@ func (b *vectorBuild) run(ctx context.Context) (err error) {
 		if v.changes.Load()-v.saved < saveChangesEvery/2 {
 			return nil
 		}
-		return b.save(b.owner.db.NewBatch(), *v.state.Load())
+		return b.save(b.owner.store.DB().NewBatch(), *v.state.Load())
 	}
 	if v.state.Load().next == nil {
 		if err := b.begin(); err != nil || v.state.Load().next == nil {
@@ -142,27 +137,27 @@ func (b *vectorBuild) run(ctx context.Context) (err error) {
 		return err
 	}
 	s.current, s.next, s.walked = s.next, nil, false
-	if err := b.save(b.owner.db.NewBatch(), s); err != nil {
+	if err := b.save(b.owner.store.DB().NewBatch(), s); err != nil {
 		return err
 	}
 	b.owner.builds.Add(1)
 	b.owner.sketches.forget(b.x.Table, b.x.Column)
-	b.owner.logger.Info("storage: a vector index is ready", "index", b.x.ID, "table", b.x.Table, "vectors", s.vectors,
+	b.owner.options.Logger.Info("storage: a vector index is ready", "index", b.x.ID, "table", b.x.Table, "vectors", s.vectors,
 		"lists", s.current.model.Lists(), "probes", s.probes, "took", time.Since(begun))
 	return b.deleteOld()
 }
 
 // pause reports the progress, and lets requests run.
 func (b *vectorBuild) pause(progress float64) error {
-	vi := b.owner
-	vi.progress.Store(math.Float64bits(progress))
-	b.x.place.Store(uint64(progress*(1<<32)) << 32)
+	sr := b.owner
+	sr.progress.Store(math.Float64bits(progress))
+	b.x.link.Place.Store(uint64(progress*(1<<32)) << 32)
 	background.Progress(b.job, int64(100*progress), 100, "percent")
 	b.task.Checkpoint()
 	switch {
-	case vi.closing.Load():
+	case sr.store.Closing():
 		return storeapi.ErrClosed
-	case b.x.gone.Load():
+	case b.x.link.Gone.Load():
 		return storeapi.ErrDropped
 	}
 	return nil
@@ -170,7 +165,7 @@ func (b *vectorBuild) pause(progress float64) error {
 
 // begin counts the vectors, and begins the next generation unless the table is small.
 func (b *vectorBuild) begin() error {
-	v, options := b.x.vectors, b.x.Vector
+	v, options := b.x.kept, b.x.Vector
 	s, changes := *v.state.Load(), v.changes.Load()
 	s.vectors = 0
 	if err := b.readAll(0, sampleShare, func([]byte) error { s.vectors++; return nil }); err != nil {
@@ -178,8 +173,8 @@ func (b *vectorBuild) begin() error {
 	}
 	var model *ivf.Model
 	if b.x.needsGeneration(s.vectors) {
-		b.x.ready.Store(s.current != nil)
-		trainer := ivf.NewTrainer(options.Measure, options.Dimensions, int(s.vectors), int(b.owner.shares.VectorCache/4))
+		b.x.link.Ready.Store(s.current != nil)
+		trainer := ivf.NewTrainer(options.Measure, options.Dimensions, int(s.vectors), int(b.owner.options.CacheBytes/4))
 		err := b.readAll(sampleShare, trainShare, func(vector []byte) error { trainer.Add(vector); return nil })
 		if err != nil {
 			return err
@@ -189,7 +184,7 @@ func (b *vectorBuild) begin() error {
 			return err
 		}
 	}
-	batch := b.owner.db.NewBatch()
+	batch := b.owner.store.DB().NewBatch()
 	if model == nil {
 		s.current = nil
 	} else {
@@ -225,22 +220,19 @@ func shareBefore(token vnodes.Token) float64 {
 
 // readPage shows visit the vectors of one page, and returns where the next page begins; nil: there is none.
 func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, *row.Cell) error) (*row.Position, error) {
-	vi := b.owner
-	if err := vi.enter(); err != nil {
+	sr := b.owner
+	if err := sr.store.Enter(); err != nil {
 		return nil, err
 	}
-	defer vi.leave()
-	t, err := vi.tables.Load().find(b.x.Table)
-	if err != nil {
-		return nil, err
-	}
+	defer sr.store.Leave()
 	spec := storeapi.ReadSpec{
-		Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: after,
-		ByteLimit: vectorPageBytes, WorkLimit: buildRows,
+		Storage: b.x.Table, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: after,
+		ByteLimit: vectorPageBytes, WorkLimit: sr.options.PageRows,
 	}
 	ctx := context.WithoutCancel(b.job) // any error here is the store's; pause ends the build
-	if b.page, _, err = vi.rows.readWhole(ctx, vi.db, t, &spec, b.page); err != nil {
-		return nil, vi.readError("read the rows of a vector index", err)
+	var err error
+	if b.page, err = sr.store.ReadWhole(ctx, &spec, b.page); err != nil {
+		return nil, err
 	}
 	b.task.Disk(len(b.page))
 	longAgo := time.Now().Add(-expiredFor).Unix()
@@ -266,8 +258,8 @@ func (b *vectorBuild) readPage(after *row.Position, visit func(*row.PageReader, 
 // walk gives the next generation the entries of the rows that were written before it began.
 func (b *vectorBuild) walk() error {
 	var prefix []byte
-	for s := *b.x.vectors.state.Load(); !s.walked; {
-		batch := b.owner.db.NewBatch()
+	for s := *b.x.kept.state.Load(); !s.walked; {
+		batch := b.owner.store.DB().NewBatch()
 		after, err := b.readPage(s.after, func(r *row.PageReader, cell *row.Cell) error {
 			prefix = keys.AppendPrefix(prefix[:0], b.x.Table, r.Token, r.Key)
 			s.next.addEntry(batch, prefix, r.Clustering, cell)
@@ -318,70 +310,56 @@ func (b *vectorBuild) tune(g *generation) (probes int, err error) {
 }
 
 func (b *vectorBuild) tuneBy(tuner *ivf.Tuner, lists *listReader, number int) error {
-	if err := b.owner.enter(); err != nil {
+	if err := b.owner.store.Enter(); err != nil {
 		return err
 	}
-	defer b.owner.leave()
+	defer b.owner.store.Leave()
 	if err := lists.read(number, func(p *postings, _ listPart) { tuner.Add(number, p.vectors) }); err != nil {
-		return b.owner.readError("read a vector index", err)
+		return b.owner.store.ReadError("read a vector index", err)
 	}
 	return nil
 }
 
 // save writes a batch together with a state, closes the batch, and puts the state into effect.
 func (b *vectorBuild) save(batch *pebble.Batch, s vectorState) (err error) {
-	vi, v := b.owner, b.x.vectors
+	sr, v := b.owner, b.x.kept
 	defer func() { err = errors.Join(err, batch.Close()) }()
-	if err := vi.enter(); err != nil {
+	if err := sr.store.Enter(); err != nil {
 		return err
 	}
-	defer vi.leave()
-	if err := vi.space.admit(); err != nil {
-		return err
-	}
+	defer sr.store.Leave()
 	changes := v.changes.Load()
-	_ = batch.Set(keys.AppendSystem(nil, keys.SpaceEngine, indexName(b.x.ID)), s.encode(changes), nil) // as above
-	vi.space.wrote(batch.Len())
-	b.task.Wait(func() { vi.pace.await(batch.Len()) })
-	if err := vi.applyBuilt(b.x, batch); err != nil {
+	_ = batch.Set(b.x.link.StateKey, s.encode(changes), nil) // as above
+	if err := sr.store.ApplyBuilt(b.task, b.x.link.Gone, batch); err != nil {
 		return err
 	}
 	v.saved = changes
 	old := v.state.Swap(&s)
-	b.x.ready.Store(s.isReady())
+	b.x.link.Ready.Store(s.isReady())
 	if old.current != s.current {
-		vi.lists.retire(old.current)
+		sr.lists.retire(old.current)
 	}
 	if old.generations() != s.generations() {
-		vi.rows.awaitWriters()
+		sr.store.AwaitWriters()
 	}
 	return nil
 }
 
-// awaitWriters returns once every write that is not visible yet will look at the generations again (admitAgain).
-func (e *Engine) awaitWriters() {
-	e.mu.Lock()
-	e.tables.Store(new(*e.tables.Load()))
-	e.mu.Unlock()
-	e.order.Lock()
-	e.order.Unlock() //nolint:staticcheck // nothing is done under it
-}
-
 // deleteOld deletes what is left of the generations that are no longer used.
 func (b *vectorBuild) deleteOld() error {
-	vi := b.owner
-	if err := vi.enter(); err != nil {
+	sr := b.owner
+	if err := sr.store.Enter(); err != nil {
 		return err
 	}
-	defer vi.leave()
+	defer sr.store.Leave()
 	lower, upper := keys.TableSpan(b.x.ID)
-	for _, g := range b.x.vectors.state.Load().generations() {
+	for _, g := range b.x.kept.state.Load().generations() {
 		if g != nil {
 			upper = generationPrefix(b.x.ID, g.number)
 			break
 		}
 	}
-	it, err := lend.Iter(vi.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(sr.store.DB().NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}
@@ -389,7 +367,7 @@ func (b *vectorBuild) deleteOld() error {
 	if err := errors.Join(it.Error(), it.Close()); err != nil || !found {
 		return err
 	}
-	batch := vi.db.NewBatch()
+	batch := sr.store.DB().NewBatch()
 	_ = batch.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
-	return vi.rewrite(batch)
+	return sr.store.Rewrite(batch)
 }

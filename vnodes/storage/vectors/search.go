@@ -1,4 +1,4 @@
-package storage
+package vectors
 
 import (
 	"bytes"
@@ -8,14 +8,10 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"sync/atomic"
 
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
@@ -30,94 +26,6 @@ const (
 
 var minusInfinity = float32(math.Inf(-1))
 
-// vectorTables is what vector search needs of the engine beyond its core.
-type vectorTables interface {
-	pageReader
-	Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
-	read(ctx context.Context, from source, spec *storeapi.ReadSpec, buf []byte) ([]byte, error)
-	Changed(id row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool)
-	awaitWriters()
-}
-
-// vectorIndexes is the part of the engine that searches vectors, by an index or exactly (nearest.go). Its goroutine is
-// the builder (vectorbuild.go).
-type vectorIndexes struct {
-	part
-	rows      vectorTables
-	sweepSoon func(*matcher) // hands stale entries to the sweeper of indexes
-
-	sketches sketches
-	lists    listCache
-	look     chan struct{} // asks the builder to look, capacity 1
-
-	approximate, exact, scans, stale, builds atomic.Uint64
-	progress                                 atomic.Uint64 // of the build that is running: a float64's bits
-}
-
-func (vi *vectorIndexes) init(core *engineCore, rows vectorTables, sweepSoon func(*matcher)) {
-	vi.engineCore, vi.rows, vi.sweepSoon = core, rows, sweepSoon
-	vi.sketches.most, vi.sketches.columns = core.shares.VectorCache, map[sketchID]*sketchedColumn{}
-	vi.lists.most, vi.look = core.shares.VectorCache, make(chan struct{}, 1)
-}
-
-func (vi *vectorIndexes) start() { vi.jobs.Start(vi.builder()) }
-
-func (vi *vectorIndexes) wake() {
-	background.Signal(vi.look)
-}
-
-func (vi *vectorIndexes) show(r *metrics.Registry) {
-	r.CounterVecFunc("nodedb_storage_vector_searches_total",
-		"Vector searches of a token range, by method: approximate (by the index), exact (in memory) or scan (of all rows).",
-		[]string{"method"}, func(emit metrics.Emit) {
-			emit(float64(vi.approximate.Load()), "approximate")
-			emit(float64(vi.exact.Load()), "exact")
-			emit(float64(vi.scans.Load()), "scan")
-		})
-	show := func(name, help string, n *atomic.Uint64) {
-		r.CounterFunc(name, help, func() float64 { return float64(n.Load()) })
-	}
-	show("nodedb_storage_vector_list_hits_total", "Lists of vector indexes that were found in memory.", &vi.lists.hits)
-	show("nodedb_storage_vector_list_misses_total", "Lists of vector indexes that were read from disk.", &vi.lists.misses)
-	show("nodedb_storage_vector_stale_entries_total", "Entries of deleted or replaced vectors that searches skipped.", &vi.stale)
-	show("nodedb_storage_vector_builds_total", "Finished builds and rebuilds of approximate vector indexes.", &vi.builds)
-	r.GaugeFunc("nodedb_storage_vector_build_ratio", "Progress of the running build or rebuild of a vector index; 0 if none is running.",
-		func() float64 { return math.Float64frombits(vi.progress.Load()) })
-	r.GaugeFunc("nodedb_storage_vector_bytes", "Memory used for vector search: cached lists, centroids, and the vectors of exact searches.",
-		func() float64 { return float64(vi.bytes()) })
-}
-
-func (vi *vectorIndexes) bytes() int64 {
-	total := vi.lists.bytes() + vi.sketches.bytes()
-	for _, x := range vi.tables.Load().indexes {
-		if x.Vector == nil {
-			continue
-		}
-		for _, g := range x.vectors.state.Load().generations() {
-			if g != nil {
-				total += int64(g.model.Bytes())
-			}
-		}
-	}
-	return total
-}
-
-// indexFor returns the index that may answer a read by Nearest, or nil.
-func (vi *vectorIndexes) indexFor(spec *storeapi.ReadSpec) *index {
-	t, n := vi.tables.Load().kinds.get(spec.Storage), spec.Nearest
-	if t == nil || !n.Approximate {
-		return nil
-	}
-	if indexes := t.indexes.Load(); indexes != nil {
-		for _, x := range *indexes {
-			if x.Vector != nil && x.Column == n.Column && x.Vector.Measure == n.Measure {
-				return x
-			}
-		}
-	}
-	return nil
-}
-
 // indexSearch is a read by Nearest that an index answers.
 //
 //	probe    scan the nearest lists for the candidates with the best quantized vectors
@@ -125,7 +33,7 @@ func (vi *vectorIndexes) indexFor(spec *storeapi.ReadSpec) *index {
 //	repeat   with more candidates, if too many were stale
 type indexSearch struct {
 	listReader
-	x      *index
+	x      *Index
 	probes int
 	spec   *storeapi.ReadSpec
 	task   sched.Task
@@ -140,7 +48,7 @@ type indexSearch struct {
 	found   []foundRow
 	least   []float32 // the lower bounds of the scores of found, ascending, without outliers
 	size    int       // of the pages in found
-	swept   matcher
+	stale   [][]byte  // keys of entries
 }
 
 type vectorCandidate struct {
@@ -153,30 +61,30 @@ type vectorCandidate struct {
 type foundRow struct{ origin, page []byte }
 
 // searchIndex returns errScan if the index can't answer, for example because the table is small.
-func (vi *vectorIndexes) searchIndex(ctx context.Context, x *index, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
-	if err := vi.enter(); err != nil {
+func (sr *Searcher) searchIndex(ctx context.Context, x *Index, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+	if err := sr.store.Enter(); err != nil {
 		return nil, err
 	}
-	defer vi.leave()
+	defer sr.store.Leave()
 	for {
-		state := x.vectors.state.Load()
-		if state.current == nil || x.gone.Load() {
+		state := x.kept.state.Load()
+		if state.current == nil || x.link.Gone.Load() {
 			return nil, errScan
 		}
 		f := indexSearch{
-			listReader: listReader{owner: vi, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
-			checked: map[string]bool{}, copies: map[uint64]int{}, swept: matcher{index: x},
+			listReader: listReader{owner: sr, g: state.current}, x: x, probes: state.probes * x.Vector.Effort, spec: spec,
+			checked: map[string]bool{}, copies: map[uint64]int{},
 		}
 		err := f.run(ctx)
-		if len(f.swept.stale) > 0 {
-			vi.sweepSoon(new(f.swept))
+		if len(f.stale) > 0 {
+			x.link.SweepSoon(f.stale)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if !f.g.retired.Load() && !x.gone.Load() { // else entries may have been deleted under the search
+		if !f.g.retired.Load() && !x.link.Gone.Load() { // else entries may have been deleted under the search
 			fault.VectorIndex.Take()
-			vi.approximate.Add(1)
+			sr.approximate.Add(1)
 			return f.page(buf)
 		}
 	}
@@ -229,7 +137,7 @@ func (f *indexSearch) probe(ctx context.Context, keep int) (bar float32, err err
 			return 0, err
 		}
 		if err := f.read(number, f.scan); err != nil {
-			return 0, f.owner.readError("read a vector index", err)
+			return 0, f.owner.store.ReadError("read a vector index", err)
 		}
 		f.progress.Lists++
 		f.task.Checkpoint()
@@ -340,11 +248,11 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 	key := slices.Concat(make([]byte, keys.StorageBytes), origin, []byte{0})
 	token, partition, n := keys.Parse(nil, key)
 	if n == 0 {
-		return f.owner.readError("read a vector index", unknownMarker(key))
+		return f.owner.store.ReadError("read a vector index", keys.UnknownMarker(key))
 	}
 	one := []storeapi.Slice{{Start: key[n : len(key)-1], End: key[n:]}}
 	spec := &storeapi.ReadSpec{Storage: f.spec.Storage, Token: token, Key: partition, Slices: one, Now: f.spec.Now}
-	page, err := f.owner.rows.Read(ctx, spec, nil)
+	page, err := f.owner.store.Read(ctx, spec, nil)
 	if err != nil {
 		return err
 	}
@@ -353,10 +261,12 @@ func (f *indexSearch) check(ctx context.Context, c *vectorCandidate) error {
 		return err
 	}
 	f.checked[string(c.suffix)] = true
-	if !f.x.hasVectorOf(v, c.suffix) {
+	if !f.x.HasVectorOf(v, c.suffix) {
 		f.owner.stale.Add(1)
 		f.owner.lists.markStale(f.g, c.listPart, c.at)
-		f.swept.doubt(append(f.g.appendList(nil, c.number), c.suffix...), nil)
+		if len(f.stale) < f.owner.options.MaxStale {
+			f.stale = append(f.stale, append(f.g.appendList(nil, c.number), c.suffix...))
+		}
 		return nil
 	}
 	if f.size += len(page); f.size > maxNearestBytes || len(f.found) == maxKept-1 {

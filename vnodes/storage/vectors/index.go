@@ -1,4 +1,4 @@
-package storage
+package vectors
 
 import (
 	"encoding/binary"
@@ -13,10 +13,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/ivf"
 )
 
-// vectorIndex is what the engine keeps of a vector index. A generation is one model with the entries that it made.
+// Index is one definition of a vector index.
+type Index struct {
+	storeapi.Index
+	link Link
+	kept *indexState
+}
+
+// indexState is what outlasts the changes of a definition. A generation is one model with the entries that it made.
 //
 // Invariants:
 //  1. Each live vector has an entry in the current generation, written in the same batch as the vector. Other entries
@@ -25,8 +33,8 @@ import (
 //  3. A state is in the log before writers or searches act on it. A crash therefore loses a state only together with
 //     everything that depends on it, and no write of this file needs a sync of its own.
 //
-// Only the builder (vectorbuild.go) changes state.
-type vectorIndex struct {
+// Only the builder (build.go) changes state.
+type indexState struct {
 	state   atomic.Pointer[vectorState]
 	changes atomic.Int64 // entries written or removed since the vectors were counted
 	crowded atomic.Bool  // an exact search had too little memory
@@ -57,7 +65,7 @@ func newGeneration(index row.StorageID, number uint32, model *ivf.Model) *genera
 
 func (s *vectorState) generations() [2]*generation { return [2]*generation{s.current, s.next} }
 
-// The keys of a vector index have the form of other indexes' entries (index.go), so a list is in the table's order:
+// The keys of a vector index have the form of other indexes' entries (../index.go), so a list is in the table's order:
 //
 //	model   | prefix of the term: generation u32 BE               | 1 u8 |                      value: ivf.Model
 //	entry   | prefix of the term: generation u32 BE, list u32 BE  | 2 u8 | origin | hash u64 |  value: | expiry i64 BE | ivf's entry |
@@ -77,7 +85,11 @@ func modelKey(index row.StorageID, number uint32) []byte {
 	return append(generationPrefix(index, number), keys.MarkerHeader)
 }
 
-func isModelKey(key []byte) bool { return key[keys.Split(key)] == keys.MarkerHeader }
+// IsModelKey reports whether a key of an index holds a model, and is thus no entry.
+func IsModelKey(key []byte) bool { return key[keys.Split(key)] == keys.MarkerHeader }
+
+// OriginOf returns the key of an entry's row, without table and marker.
+func OriginOf(key []byte) []byte { return key[keys.Split(key)+1 : len(key)-hashBytes] }
 
 // appendList appends what all keys of a list begin with.
 func (g *generation) appendList(dst []byte, list int) []byte {
@@ -92,13 +104,13 @@ func hashOfVector(cell *row.Cell) uint64 {
 }
 
 // vectorIn returns a row's vector, even if it has expired.
-func (x *index) vectorIn(v row.View) (cell row.Cell, ok bool) {
+func (x *Index) vectorIn(v row.View) (cell row.Cell, ok bool) {
 	cell, ok = v.Find(x.Column)
-	return cell, ok && cell.LiveAt(ever) && len(cell.Value) == 4*x.Vector.Dimensions
+	return cell, ok && cell.LiveAt(row.Ever) && len(cell.Value) == 4*x.Vector.Dimensions
 }
 
-// hasVectorOf reports whether a row has the vector of the entry with a key, or with a suffix of it.
-func (x *index) hasVectorOf(v row.View, key []byte) bool {
+// HasVectorOf reports whether a row has the vector of the entry with a key, or with a suffix of it.
+func (x *Index) HasVectorOf(v row.View, key []byte) bool {
 	cell, ok := x.vectorIn(v)
 	return ok && hashOfVector(&cell) == hashIn(key)
 }
@@ -128,51 +140,47 @@ func (g *generation) addEntry(b *pebble.Batch, prefix, clustering []byte, cell *
 	return vectorEntry{g, list, key[head:], value}, true
 }
 
-// vectorWrites is what a write does to vector indexes once it is visible.
-type vectorWrites struct {
-	changed []*index // once for each vector
+// Writes is what a write does to vector indexes once it is visible.
+type Writes struct {
+	changed []*Index // once for each vector
 	entries []vectorEntry
 }
 
-// addVectors adds the entries of a row's vectors to the batch. w.prefix is the partition's.
-func (w *write) addVectors(indexes []*index, r *row.Entry) {
-	for _, x := range indexes {
-		if x.Vector == nil {
+// Add adds the entries of a row's vector to a batch. prefix is that of the row's partition.
+func (w *Writes) Add(x *Index, b *pebble.Batch, prefix []byte, r *row.Entry) {
+	cell, ok := x.vectorIn(r.Fragment)
+	if !ok {
+		return
+	}
+	w.changed = append(w.changed, x)
+	for _, g := range x.kept.state.Load().generations() {
+		if g == nil {
 			continue
 		}
-		cell, ok := x.vectorIn(r.Fragment)
-		if !ok {
-			continue
-		}
-		w.vectors.changed = append(w.vectors.changed, x)
-		for _, g := range x.vectors.state.Load().generations() {
-			if g == nil {
-				continue
-			}
-			if entry, ok := g.addEntry(w.batch, w.prefix, r.Clustering, &cell); ok {
-				w.vectors.entries = append(w.vectors.entries, entry)
-			}
+		if entry, ok := g.addEntry(b, prefix, r.Clustering, &cell); ok {
+			w.entries = append(w.entries, entry)
 		}
 	}
 }
 
-// follow shows a visible write to the cached lists, before the write is acknowledged.
-func (vi *vectorIndexes) follow(w *vectorWrites) {
+// Follow shows a visible write to the cached lists, before the write is acknowledged.
+func (sr *Searcher) Follow(w *Writes) {
 	for i := range w.entries {
-		vi.lists.follow(&w.entries[i])
+		sr.lists.follow(&w.entries[i])
 	}
 	for _, x := range w.changed {
-		vi.noteChange(x)
+		sr.NoteChange(x)
 	}
 }
 
-func (vi *vectorIndexes) noteChange(x *index) {
-	if x.vectors.changes.Add(1)%saveChangesEvery == 0 || x.buildIsDue() {
-		vi.wake()
+// NoteChange counts an entry that was written or removed, and wakes the builder when that is due.
+func (sr *Searcher) NoteChange(x *Index) {
+	if x.kept.changes.Add(1)%saveChangesEvery == 0 || x.buildIsDue() {
+		sr.Wake()
 	}
 }
 
-// The engine's own entry of a vector index, under indexName. Numbers are big-endian, and generation 0 is none.
+// The engine's own entry of a vector index, under Link.StateKey. Numbers are big-endian, and generation 0 is none.
 //
 //	| version u8 = 1 | vectors i64 | changes i64 | last u32 | current u32 | probes u32 | next u32 | walked u8 | position |
 //
@@ -203,32 +211,41 @@ func (s *vectorState) encode(changes int64) []byte {
 	return b
 }
 
-// open reads what an earlier process left of an index, before any write can miss its generations. An index
-// in an unknown format is built again.
-func (vi *vectorIndexes) open(x *index) error {
-	x.vectors = new(vectorIndex)
-	x.vectors.state.Store(&vectorState{vectors: -1})
-	key := keys.AppendSystem(nil, keys.SpaceEngine, indexName(x.ID))
-	err := vi.decodeValue(key, func(value []byte) error { return vi.decodeState(x, value) })
+// Open returns an index, before any write can miss its generations. It takes over what an earlier definition has, if was
+// is not nil, or else what an earlier process left. An index in an unknown format is built again.
+func (sr *Searcher) Open(definition storeapi.Index, link Link, was *Index) (*Index, error) {
+	if was != nil {
+		return &Index{definition, link, was.kept}, nil
+	}
+	x := &Index{definition, link, new(indexState)}
+	x.kept.state.Store(&vectorState{vectors: -1})
+	err := sr.decodeValue(link.StateKey, func(value []byte) error { return sr.decodeState(x, value) })
 	if errors.Is(err, ivf.ErrFormat) {
-		vi.logger.Warn("storage: a vector index cannot be read and will be built again", "index", x.ID, "err", err)
-		err = vi.db.Delete(key, pebble.NoSync)
+		sr.options.Logger.Warn("storage: a vector index cannot be read and will be built again", "index", x.ID, "err", err)
+		err = sr.store.DB().Delete(link.StateKey, pebble.NoSync)
 	}
 	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
-		return vi.readError(fmt.Sprintf("open vector index %d", x.ID), err)
+		return nil, sr.store.ReadError(fmt.Sprintf("open vector index %d", x.ID), err)
 	}
-	return nil
+	return x, nil
 }
 
-func (vi *vectorIndexes) decodeValue(key []byte, decode func(value []byte) error) error {
-	value, closer, err := lend.Value(vi.db.Get(key))
+// Drop frees the memory of an index that is gone.
+func (sr *Searcher) Drop(x *Index) {
+	for _, g := range x.kept.state.Load().generations() {
+		sr.lists.retire(g)
+	}
+}
+
+func (sr *Searcher) decodeValue(key []byte, decode func(value []byte) error) error {
+	value, closer, err := lend.Value(sr.store.DB().Get(key))
 	if err != nil {
 		return err
 	}
 	return errors.Join(decode(value), closer.Close())
 }
 
-func (vi *vectorIndexes) decodeState(x *index, value []byte) error {
+func (sr *Searcher) decodeState(x *Index, value []byte) error {
 	var stored storedVectorState
 	n, err := binary.Decode(value, binary.BigEndian, &stored)
 	if err != nil || stored.Version != vectorStateVersion {
@@ -242,27 +259,27 @@ func (vi *vectorIndexes) decodeState(x *index, value []byte) error {
 		}
 		s.after = after.Clone()
 	}
-	if s.current, err = vi.loadGeneration(x.ID, stored.Current); err != nil {
+	if s.current, err = sr.loadGeneration(x.ID, stored.Current); err != nil {
 		return err
 	}
-	if s.next, err = vi.loadGeneration(x.ID, stored.Next); err != nil {
+	if s.next, err = sr.loadGeneration(x.ID, stored.Next); err != nil {
 		return err
 	}
-	x.vectors.state.Store(s)
-	x.vectors.changes.Store(stored.Changes)
-	x.vectors.saved = stored.Changes
-	x.ready.Store(s.isReady())
+	x.kept.state.Store(s)
+	x.kept.changes.Store(stored.Changes)
+	x.kept.saved = stored.Changes
+	x.link.Ready.Store(s.isReady())
 	return nil
 }
 
 // isReady reports whether searches run as they should: by the index, or exactly because the table is small.
 func (s *vectorState) isReady() bool { return s.current != nil || s.next == nil && s.vectors >= 0 }
 
-func (vi *vectorIndexes) loadGeneration(index row.StorageID, number uint32) (g *generation, err error) {
+func (sr *Searcher) loadGeneration(index row.StorageID, number uint32) (g *generation, err error) {
 	if number == 0 {
 		return nil, nil
 	}
-	err = vi.decodeValue(modelKey(index, number), func(value []byte) error {
+	err = sr.decodeValue(modelKey(index, number), func(value []byte) error {
 		model, err := ivf.DecodeModel(value)
 		if err == nil {
 			g = newGeneration(index, number, model)

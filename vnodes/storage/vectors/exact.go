@@ -1,4 +1,4 @@
-package storage
+package vectors
 
 import (
 	"cmp"
@@ -32,7 +32,7 @@ var (
 
 // search is one attempt at a read by Nearest.
 type search struct {
-	owner  *vectorIndexes
+	owner  *Searcher
 	spec   *storeapi.ReadSpec
 	query  *sketch.Query
 	column *sketchedColumn
@@ -50,31 +50,35 @@ type candidate struct {
 	most float64
 }
 
-func (vi *vectorIndexes) readNearest(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) (page []byte, err error) {
+// ReadNearest answers a read with spec.Nearest: by an index, else from sketches, else with all rows.
+func (sr *Searcher) ReadNearest(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) (page []byte, err error) {
 	n, begun := spec.Nearest, time.Now()
 	if spec.Key != nil || spec.After != nil || spec.Range.Start >= spec.Range.End || len(n.Vector) < 4 || n.Rows < 1 || n.Rows > maxCandidates {
-		return vi.rows.read(ctx, vi.db, spec, buf)
+		return sr.store.Scan(ctx, spec, buf)
 	}
-	x := vi.indexFor(spec)
+	var x *Index
+	if n.Approximate {
+		x = sr.store.IndexFor(spec.Storage, n)
+	}
 	if x != nil {
-		if page, err := vi.searchIndex(ctx, x, spec, buf); !errors.Is(err, errScan) {
+		if page, err := sr.searchIndex(ctx, x, spec, buf); !errors.Is(err, errScan) {
 			return page, err
 		}
 	}
 	for try := 0; try < searchTries && len(spec.Slices) == 0 && !errors.Is(err, errScan); try++ {
-		f := search{owner: vi, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
-		f.column, f.most = vi.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
+		f := search{owner: sr, spec: spec, query: sketch.NewQuery(n.Measure, n.Vector), begun: begun}
+		f.column, f.most = sr.sketches.use(sketchID{spec.Storage, n.Column, n.Measure, len(n.Vector)})
 		if page, err = f.run(ctx); !errors.Is(err, errScan) && !errors.Is(err, errOvertaken) {
-			vi.exact.Add(1)
+			sr.exact.Add(1)
 			return append(buf[:0], page...), err
 		}
 	}
 	if x != nil && errors.Is(err, errCrowded) {
-		x.vectors.crowded.Store(true)
-		vi.wake()
+		x.kept.crowded.Store(true)
+		sr.Wake()
 	}
-	vi.scans.Add(1)
-	return vi.rows.read(ctx, vi.db, spec, buf)
+	sr.scans.Add(1)
+	return sr.store.Scan(ctx, spec, buf)
 }
 
 func (f *search) run(ctx context.Context) ([]byte, error) {
@@ -163,7 +167,7 @@ func (f *search) readCandidates(ctx context.Context) ([]byte, error) {
 			spec.Slices = append(spec.Slices, storeapi.Slice{Start: end[:len(end)-1], End: end})
 		}
 		spec.WorkLimit = 2 * maxCandidates // never reached: the page must have all candidates
-		page, err := f.owner.rows.Read(ctx, &spec, nil)
+		page, err := f.owner.store.Read(ctx, &spec, nil)
 		if room -= len(page); err != nil || room <= 0 {
 			return nil, cmp.Or(err, errScan)
 		}

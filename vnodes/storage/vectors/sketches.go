@@ -1,4 +1,4 @@
-package storage
+package vectors
 
 import (
 	"context"
@@ -24,7 +24,7 @@ const (
 )
 
 // sketches are copies in memory, rounded (package sketch), of the columns of vectors that are searched. Writes don't keep them: a search reads again the partitions that
-// have changed (changed_rows.go).
+// have changed (Store.Changed).
 type sketches struct {
 	sync.Mutex
 	most    int64 // bytes
@@ -92,11 +92,12 @@ func (s *sketches) use(id sketchID) (c *sketchedColumn, most int64) {
 	return c, most
 }
 
-// keep forgets the columns of tables that are gone.
-func (s *sketches) keep(tables *tableSet) {
+// KeepTables forgets the vectors of the tables that no longer exist.
+func (sr *Searcher) KeepTables(exists func(row.StorageID) bool) {
+	s := &sr.sketches
 	s.Lock()
 	defer s.Unlock()
-	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return tables.kinds.get(id.table) == nil })
+	maps.DeleteFunc(s.columns, func(id sketchID, _ *sketchedColumn) bool { return !exists(id.table) })
 }
 
 // forget drops a column that an approximate index has taken over.
@@ -118,7 +119,7 @@ func (s *sketches) bytes() (total int64) {
 // refresh makes a sector show all writes that were acknowledged before. REQUIRES: its turn.
 func (f *search) refresh(ctx context.Context, i int) (err error) {
 	s, width := &f.column.sectors[i], sketch.Width(f.column.bytes)
-	list, now, known := f.owner.rows.Changed(f.column.table, s.version, rowkey.OfTokens(sectorRange(i)))
+	list, now, known := f.owner.store.Changed(f.column.table, s.version, rowkey.OfTokens(sectorRange(i)))
 	spans := tokenRangesOf(list)
 	if known && len(spans) == 0 {
 		s.version = now
@@ -180,7 +181,7 @@ func (f *search) fill(ctx context.Context, s *sector, span vnodes.Range) (err er
 		if time.Since(f.begun) > maxSketchTime {
 			return errScan
 		}
-		if f.page, err = f.owner.rows.read(ctx, f.owner.db, &spec, f.page); err != nil {
+		if f.page, err = f.owner.store.Scan(ctx, &spec, f.page); err != nil {
 			return err
 		}
 		from := len(s.rows)
@@ -207,7 +208,7 @@ func (s *sector) add(id sketchID, page []byte) (*row.Position, error) {
 		case event != row.PageRow:
 			continue
 		}
-		if cell, ok := r.Row.Find(id.column); ok && cell.LiveAt(ever) && len(cell.Value) == id.bytes {
+		if cell, ok := r.Row.Find(id.column); ok && cell.LiveAt(row.Ever) && len(cell.Value) == id.bytes {
 			if scale, ok := sketch.Round(id.measure, cell.Value, codes); ok {
 				s.rows, s.codes = append(s.rows, sketchedRow{scale, r.Token, cell.Expiry, string(r.Key), string(r.Clustering)}), append(s.codes, codes...)
 			}

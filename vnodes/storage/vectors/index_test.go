@@ -1,4 +1,4 @@
-package storage
+package vectors_test
 
 import (
 	"bytes"
@@ -19,10 +19,13 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
@@ -35,7 +38,7 @@ const (
 // vectorTable is a table with a vector index, and the vectors that it should have. Row n is in partition n/4.
 type vectorTable struct {
 	t       *testing.T
-	e       *Engine
+	e       *storage.Engine
 	rng     *rand.Rand
 	options storeapi.VectorOptions
 	clock   int64
@@ -57,12 +60,12 @@ func withVectors(t *testing.T, fs disk.FS, exactRows int64, test func(*vectorTab
 
 func (v *vectorTable) createIndex() {
 	index := storeapi.Index{ID: vectorIndexID, Table: testTable, Column: 1, Vector: &v.options}
-	check(v.t, v.e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, vectorIndexID, index))
+	check(v.t, v.e.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, vectorIndexID, index))
 }
 
 // settle lets the builder finish, which rests while there are requests.
 func (v *vectorTable) settle() {
-	time.Sleep(2 * buildRetry)
+	time.Sleep(2 * v.e.Vectors.Options().RetryAfter)
 	synctest.Wait()
 }
 
@@ -70,12 +73,10 @@ func (v *vectorTable) settle() {
 // being counted, and the rest would make the next build due earlier than the test expects.
 func (v *vectorTable) settleBuild() {
 	v.settle()
-	v.e.tables.Load().indexes[vectorIndexID].vectors.changes.Store(0)
+	v.index().SetChanges(0)
 }
 
-func (v *vectorTable) state() *vectorState {
-	return v.e.tables.Load().indexes[vectorIndexID].vectors.state.Load()
-}
+func (v *vectorTable) index() *vectors.Index { return v.e.Vectors.Store().Indexes()[0] }
 
 func (v *vectorTable) random() (vector []byte) {
 	for range testDimensions {
@@ -88,9 +89,8 @@ func vectorRow(n int, cell row.Cell) row.Mutation {
 	var b row.Builder
 	cell.Column = 1
 	b.Add(cell)
-	m := rowMutation(testTable, uint32Key(n/4), uint32Key(n), b.Append(nil))
-	m.Token = vnodes.PartitionToken(m.Key)
-	return m
+	key, rows := []byte(uint32Key(n/4)), []row.Entry{{Clustering: []byte(uint32Key(n)), Fragment: b.Append(nil)}}
+	return row.Mutation{Storage: testTable, Token: vnodes.PartitionToken(key), Key: key, Rows: rows}
 }
 
 // write gives the rows from one number to before another new vectors.
@@ -122,10 +122,10 @@ func (v *vectorTable) delete(from, to int) {
 func (v *vectorTable) search(spec storeapi.ReadSpec, vector []byte, rows int) (found []int) {
 	v.t.Helper()
 	spec.Storage, spec.Now, spec.Nearest = testTable, v.now, &storeapi.Nearest{Column: 1, Measure: sketch.Euclidean, Vector: vector, Rows: rows, Approximate: true}
-	for _, r := range readAll(v.t, v.e, spec) {
-		if r.clustering == "" {
-			continue
-		}
+	if sizes.Current() != "" { // random sizes would divide the result
+		spec.ByteLimit, spec.WorkLimit = 1<<20, 100_000
+	}
+	for _, r := range readAll(v.t, v.e.Read, spec) {
 		n := int(binary.BigEndian.Uint32([]byte(r.clustering)))
 		if cell, _ := row.View(r.row).Find(1); v.vectors[n] == nil || !bytes.Equal(cell.Value, v.vectors[n]) {
 			v.t.Fatalf("row %d is deleted or outdated", n)
@@ -150,7 +150,7 @@ func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
 	numbers := slices.DeleteFunc(slices.Sorted(maps.Keys(v.vectors)), func(n int) bool {
 		return !span.Contains(vnodes.PartitionToken([]byte(uint32Key(n / 4))))
 	})
-	before, recalled, read := v.e.vectors.approximate.Load(), 0, 0
+	before, recalled, read := v.e.Vectors.Approximate(), 0, 0
 	distances := make([]float32, slices.Max(numbers)+1)
 	for range searches {
 		vector := v.random()
@@ -167,7 +167,7 @@ func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
 			}
 		}
 	}
-	if answered := v.e.vectors.approximate.Load() - before; answered != searches || recalled < searches*10*95/100 || read > searches*20 {
+	if answered := v.e.Vectors.Approximate() - before; answered != searches || recalled < searches*10*95/100 || read > searches*20 {
 		v.t.Errorf("%s: the index answered %d of %d searches, with %d rows, of which %d are right", why, answered, searches, read, recalled)
 	}
 }
@@ -176,16 +176,16 @@ func (v *vectorTable) wantRecall(why string, span vnodes.Range) {
 func (v *vectorTable) wantEntries(why string) (count int) {
 	v.t.Helper()
 	lower, upper := keys.TableSpan(vectorIndexID)
-	it, err := v.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	it, err := v.e.Vectors.Store().DB().NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	check(v.t, err)
 	hashes := map[uint64]bool{}
 	for ok := it.First(); ok; ok = it.Next() {
 		count++
-		hashes[binary.BigEndian.Uint64(it.Key()[len(it.Key())-hashBytes:])] = true
+		hashes[vectors.HashIn(it.Key())] = true
 	}
 	check(v.t, it.Close())
 	for n, vector := range v.vectors {
-		if !hashes[hashOfVector(&row.Cell{Value: vector})] {
+		if !hashes[vectors.HashOfVector(&row.Cell{Value: vector})] {
 			v.t.Fatalf("%s: row %d has no entry", why, n)
 		}
 	}
@@ -199,7 +199,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 		v.createIndex()
 		v.write(0, 1000)
 		v.settle()
-		if v.search(storeapi.ReadSpec{Range: everything}, v.random(), 1); v.e.vectors.exact.Load() != 1 || !v.e.Indexes.Built(vectorIndexID) {
+		if v.search(storeapi.ReadSpec{Range: everything}, v.random(), 1); v.e.Vectors.Exact() != 1 || !v.e.Indexes.Built(vectorIndexID) {
 			v.t.Error("a small table is not searched exactly")
 		}
 		v.write(1000, rows)
@@ -216,33 +216,34 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 			v.t.Errorf("a slice: found %d", found)
 		}
 
-		first := v.state().current
+		first, _ := v.index().Generations()
 		v.write(0, rows/2)
 		v.wantRecall("half replaced", everything)
-		v.e.vectors.lists.most = 4000 // less than a list
+		v.e.Vectors.LimitLists(4000) // less than a list
 		v.write(0, 1)
 		v.wantRecall("without memory", everything)
-		if size := v.e.vectors.lists.bytes(); size > 4000 {
+		if size := v.e.Vectors.ListBytes(); size > 4000 {
 			v.t.Errorf("the cache has %d bytes", size)
 		}
-		v.e.vectors.lists.most = 1 << 30
+		v.e.Vectors.LimitLists(1 << 30)
 
 		v.write(0, rows)
 		v.settleBuild()
-		if keys := v.wantEntries("rebuilt"); v.state().current == first || keys != len(v.vectors)+1 {
+		current, _ := v.index().Generations()
+		if keys := v.wantEntries("rebuilt"); current == first || keys != len(v.vectors)+1 {
 			v.t.Errorf("after a rebuild, %d vectors have %d keys", len(v.vectors), keys)
 		}
 		v.delete(200, rows)
 		v.wantRecall("nearly all deleted", everything)
-		time.Sleep(2 * walkEvery)
+		time.Sleep(2 * time.Hour) // the sweeper of indexes walks once an hour
 		synctest.Wait()
 		if keys := v.wantEntries("swept"); keys != len(v.vectors)+1 {
 			v.t.Errorf("after a sweep, %d vectors have %d keys", len(v.vectors), keys)
 		}
 
-		check(v.t, v.e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk}, vectorIndexID))
+		check(v.t, v.e.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, vectorIndexID))
 		v.settle()
-		if v.vectors = nil; v.wantEntries("dropped") != 0 || v.e.vectors.lists.bytes() != 0 {
+		if v.vectors = nil; v.wantEntries("dropped") != 0 || v.e.Vectors.ListBytes() != 0 {
 			v.t.Error("a dropped index is left on disk or in memory")
 		}
 	})
@@ -284,6 +285,7 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 			v.createIndex()
 		}
 		const pages = 4
+		buildRows := v.e.Vectors.Options().PageRows
 		rows := 10 * buildRows
 		var tried, allowed atomic.Int32
 		allowed.Store(pages)
@@ -299,7 +301,7 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 		v.write(0, rows)
 		v.createIndex()
 		v.settle()
-		if share := v.e.Indexes.BuiltShare(vectorIndexID); share <= walkShare || share >= tuneShare {
+		if share := v.e.Indexes.BuiltShare(vectorIndexID); share <= vectors.WalkShare || share >= vectors.TuneShare {
 			v.t.Errorf("halfway, the progress is %v", share)
 		}
 		v.write(0, 100)
@@ -314,11 +316,11 @@ func TestVectorIndexSurvivesCrashes(t *testing.T) {
 		crash()
 		v.wantRecall("at once after a crash", everything)
 		v.settle()
-		if v.wantEntries("a crash after the build"); v.e.vectors.builds.Load() != 0 {
+		if v.wantEntries("a crash after the build"); v.e.Vectors.Builds() != 0 {
 			v.t.Error("the index was built again")
 		}
 
-		check(v.t, v.e.db.Set(keys.AppendSystem(nil, keys.SpaceEngine, indexName(vectorIndexID)), []byte{99}, pebble.Sync))
+		check(v.t, v.e.Vectors.Store().DB().Set(v.index().StateKey(), []byte{99}, pebble.Sync))
 		crash()
 		v.settle()
 		if keys := v.wantEntries("an unknown format"); keys != rows+1 {
@@ -333,23 +335,24 @@ func TestAWriteEncodedBeforeAGeneration(t *testing.T) {
 		v.createIndex()
 		v.settle()
 		disable, err := fault.Enable("storage/before-commit", func() error {
-			v.e.tables.Load().indexes[vectorIndexID].vectors.changes.Store(minRebuildChanges)
-			v.e.vectors.wake()
+			v.index().SetChanges(vectors.MinRebuildChanges)
+			v.e.Vectors.Wake()
 			v.settle()
 			return nil
 		})
 		check(v.t, err)
 		v.write(10, 11)
 		disable()
-		if found := v.search(storeapi.ReadSpec{Range: everything}, v.vectors[10], 1); v.state().last != 2 || !slices.Contains(found, 10) {
-			v.t.Errorf("generation %d found %d", v.state().last, found)
+		found := v.search(storeapi.ReadSpec{Range: everything}, v.vectors[10], 1)
+		if _, last := v.index().Generations(); last != 2 || !slices.Contains(found, 10) {
+			v.t.Errorf("generation %d found %d", last, found)
 		}
 	})
 }
 
 func TestExactSearchWithoutMemoryGetsAnIndex(t *testing.T) {
 	withVectors(t, disk.Crashable(), 1_000_000, func(v *vectorTable) {
-		v.e.vectors.sketches.most = 1
+		v.e.Vectors.LimitSketches(1)
 		v.createIndex()
 		v.write(0, 500)
 		v.settle()
@@ -391,7 +394,7 @@ func (v *vectorTable) wantNearest(spec storeapi.ReadSpec, among []int, query fun
 		read += len(found)
 		recalled += min(10, len(slices.DeleteFunc(found, func(n int) bool { return distance(n) > distance(among[9]) })))
 	}
-	if recalled < searches*10*97/100 || read > searches*mostRead || v.e.vectors.approximate.Load() != searches {
+	if recalled < searches*10*97/100 || read > searches*mostRead || v.e.Vectors.Approximate() != searches {
 		v.t.Errorf("%d searches read %d rows, of which %d are right", searches, read, recalled)
 	}
 }

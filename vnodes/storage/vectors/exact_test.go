@@ -1,4 +1,4 @@
-package storage
+package vectors_test
 
 import (
 	"encoding/binary"
@@ -8,13 +8,30 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/rowkey"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/vector/sketch"
 )
 
+// laggingStore can show writes that it has not noted yet.
+type laggingStore struct {
+	vectors.Store
+	lags bool
+}
+
+func (s *laggingStore) Changed(id row.StorageID, since uint64, in rowkey.Interval) ([]rowkey.Interval, uint64, bool) {
+	if s.lags {
+		return nil, since, true
+	}
+	return s.Store.Changed(id, since, in)
+}
+
 func TestNearest(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	defer func() { check(t, e.Close()) }()
+	store := &laggingStore{Store: e.Vectors.Store()}
+	searcher := vectors.New(vectors.Options{Store: store})
 	vector := func(x int) []byte { return binary.BigEndian.AppendUint32(nil, math.Float32bits(float32(x))) }
 	tokens := []vnodes.Token{vnodes.MinToken + 1, 0, 1, vnodes.MaxToken} // at the edges of sectors
 	put := func(i, x int, timestamp int64) {
@@ -25,22 +42,22 @@ func TestNearest(t *testing.T) {
 	}
 	want := func(why string, now int64, keys string) {
 		t.Helper()
-		rows, err := findAll(func(s *storeapi.ReadSpec) ([]byte, error) { return e.Read(t.Context(), s, nil) },
+		rows := readAll(t, searcher.ReadNearest,
 			storeapi.ReadSpec{Storage: testTable, Range: everything, Now: now, Nearest: &storeapi.Nearest{Column: 1, Measure: sketch.Euclidean, Vector: vector(0), Rows: 1, Approximate: false}})
 		got := ""
 		for _, r := range rows {
 			got += r.key
 		}
-		if got != keys || err != nil {
-			t.Errorf("%s: got %q, %v; want %q", why, got, err, keys)
+		if got != keys {
+			t.Errorf("%s: got %q, want %q", why, got, keys)
 		}
 	}
 	for i := range tokens {
 		put(i, i, 1)
 	}
-	e.vectors.sketches.most = 1
+	searcher.LimitSketches(1)
 	want("no memory", 1, "abcd")
-	e.vectors.sketches.most = 1 << 20
+	searcher.LimitSketches(1 << 20)
 	for i, key := range []string{"a", "b", "c", "d", ""} {
 		want("expiry", int64(99+i), key)
 	}
@@ -48,9 +65,7 @@ func TestNearest(t *testing.T) {
 	want("a range has left", 1, "b")
 	put(1, 9, 2)
 	want("an update", 1, "c")
-	table := e.tables.Load().kinds.get(testTable)
-	noted := table.changed.Swap(nil)
+	store.lags = true
 	put(2, 9, 2)
-	table.changed.Store(noted)
 	want("a write that is visible and not noted yet", 1, "bcd")
 }

@@ -1,4 +1,4 @@
-package storage
+package vectors
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ import (
 const staleExpiry = math.MinInt64
 
 // maxPostingsBytes bounds what is read of a list at a time. A longer list is not cached.
-var maxPostingsBytes = sizes.Vary[int64]("storage.maxPostingsBytes", 32<<20, 256)
+var maxPostingsBytes = sizes.Vary[int64]("vectors.maxPostingsBytes", 32<<20, 256)
 
 // postings are entries of one list, in memory.
 type postings struct {
@@ -192,12 +192,6 @@ func (c *listCache) retire(g *generation) {
 	}
 }
 
-func (c *listCache) retireAll(x *index) {
-	for _, g := range x.vectors.state.Load().generations() {
-		c.retire(g)
-	}
-}
-
 func (c *listCache) bytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -228,13 +222,13 @@ func (c *listCache) markStale(g *generation, part listPart, i int) {
 
 // listReader reads lists of one generation, from the cache or from disk.
 type listReader struct {
-	owner   *vectorIndexes
+	owner   *Searcher
 	g       *generation
 	scratch postings
 }
 
 // read shows visit all entries of a list that were acknowledged before. The postings are valid during the call.
-// REQUIRES: engineCore.enter.
+// REQUIRES: Store.Enter.
 func (r *listReader) read(number int, visit func(*postings, listPart)) error {
 	cache := &r.owner.lists
 	l, filled := cache.get(r.g, number)
@@ -266,7 +260,7 @@ func (r *listReader) load(number int, visit func(*postings, listPart)) (whole bo
 	}
 	p.reset()
 	lower := r.g.appendList(nil, number)
-	it, err := lend.Iter(r.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.AppendPrefixEnd(nil, lower)}))
+	it, err := lend.Iter(r.owner.store.DB().NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: keys.AppendPrefixEnd(nil, lower)}))
 	if err != nil {
 		return false, err
 	}
