@@ -1,6 +1,5 @@
-// Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree
-// for memory tables. It may import vnodes, vnodes/base/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace,
-// vnodes/base/metrics, vnodes/base/fault. Start reading at Engine.
+// Package storage keeps one node's rows in Pebble: it has the tables, the write path and the read path, and calls the
+// parts in the packages under it. Start reading at Engine.
 package storage
 
 import (
