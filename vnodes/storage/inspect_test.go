@@ -90,8 +90,9 @@ func TestACommitCostsOneSyncAndTheWitnessFileIsBounded(t *testing.T) {
 		return nil
 	}))
 	for n := len(readFile(t, mem, "data/"+witness.FileName)) / witness.RecordBytes; n < witness.MaxRecords-50; n++ {
-		e.fs.witness.Record(witness.OfLog(0), int64(n+1)) // no log has this number
+		e.fs.witness.Record(witness.OfManifest(0), int64(n+1)) // no manifest has this number
 	}
+	e.fs.witness.Sync()
 	syncs.Store(0)
 	for i := range 100 {
 		apply(t, e, insert(testTable, "k", fmt.Sprint(i), 1, "v"))
