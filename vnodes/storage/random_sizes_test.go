@@ -10,6 +10,5 @@ func TestWithRandomSizes(t *testing.T) {
 	t.Setenv("RAPID_CHECKS", "25")
 	sizetest.Rerun(t, 1, "TestEngineAgainstTwin", "TestSeriesTableEqualsOrdinaryTable", "TestIndexAgainstTwin",
 		"TestIndexOfWholeRows", "TestIngestIsAMerge", "TestFreeingChangesNoRead", "TestSweepLeavesWhatIsShown",
-		"TestLargeRowsAreTheMergeOfTheirWrites", "TestReadsByTagsEqualFilteredReads", "TestTheSweeperRemovesNoLiveEntry",
-		"TestChangedRowsAgainstModel")
+		"TestLargeRowsAreTheMergeOfTheirWrites", "TestReadsByTagsEqualFilteredReads", "TestTheSweeperRemovesNoLiveEntry")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/sizes/sizetest"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
@@ -126,3 +127,5 @@ var allRowKeys = rowkey.OfTokens(vnodes.Range{Start: vnodes.MinToken, End: vnode
 func coversKeys(list []rowkey.Interval, parts ...rowkey.Interval) bool {
 	return slices.Equal(rowkey.Intersect(list, parts), parts)
 }
+
+func TestWithRandomSizes(t *testing.T) { sizetest.Rerun(t, 1, "TestChangedRowsAgainstModel") }
