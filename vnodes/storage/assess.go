@@ -81,7 +81,7 @@ func (in *Integrity) loseKeys(d *Damage, keys direct.Gap) {
 func (in *Integrity) restrict(spans []Span, to contents) (parts []Span) {
 	for _, s := range spans {
 		i := slices.IndexFunc(to, func(t tableContents) bool { return t.Storage == s.Storage })
-		if i >= 0 && !in.series.has(s.Storage) {
+		if i >= 0 && !in.series.Has(s.Storage) {
 			s.First, s.Last = max(s.First, to[i].First), min(s.Last, to[i].Last)
 		}
 		if i >= 0 && s.First <= s.Last {

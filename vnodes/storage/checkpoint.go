@@ -45,8 +45,8 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.space.admitFreeing(eighthsToCompact); err != nil {
 		return err
 	}
-	if s := e.series.all()[id]; s != nil {
-		if err := errors.Join(e.series.pack(ctx, s, true), e.series.dropWindows(ctx, s)); err != nil {
+	if s := e.series.All()[id]; s != nil {
+		if err := errors.Join(e.series.Pack(ctx, s, true), e.series.DropWindows(ctx, s)); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		spans = append(spans, pebble.CheckpointSpan{Start: bounds[0], End: bounds[1]})
 	}
 	for _, s := range parts {
-		if e.series.has(s.Storage) {
+		if e.series.Has(s.Storage) {
 			s = wholeTable(s.Storage)
 		}
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
@@ -122,7 +122,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", storeapi.ErrCorrupt, name, copied.Size(), synced)
 	}
 	format := formatVersion
-	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.has(s.Storage) }) {
+	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.Has(s.Storage) }) {
 		format = seriesFormat
 	}
 	if e.blobs.enabled() { // Pebble's format is that of the whole store

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
@@ -74,7 +75,7 @@ func sstableName(number uint64) string { return fmt.Sprintf("%06d.sst", number) 
 // The ranges ascend, and don't touch.
 func wantedKeys(tables []row.StorageID) []pebble.KeyRange {
 	ranges := []pebble.KeyRange{
-		entriesWith(keys.SpaceEngine, headersPrefix), entriesWith(keys.SpaceEngine, seriesPrefix), entriesWith(keys.SpaceSystem, lostPrefix),
+		entriesWith(keys.SpaceEngine, headersPrefix), entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix), entriesWith(keys.SpaceSystem, lostPrefix),
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(tables))) {
 		lower, upper := keys.TableSpan(id)

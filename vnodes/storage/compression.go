@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 )
 
 // codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
@@ -134,9 +135,9 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 // soon deleted is never compacted with what stays. The log's entries are compressed already.
 func (c *compression) seriesSpan(s *tableSet, id row.StorageID, start []byte) (end []byte) {
 	codec := s.codecs[id]
-	if end = appendArea(nil, id, areaLog+1); bytes.Compare(start, end) < 0 {
+	if end = seriesstore.AppendArea(nil, id, seriesstore.AreaLog+1); bytes.Compare(start, end) < 0 {
 		codec = block.NoCompression
-	} else if end = appendArea(nil, id, firstPeriod); bytes.Compare(start, end) >= 0 {
+	} else if end = seriesstore.AppendArea(nil, id, seriesstore.FirstPeriod); bytes.Compare(start, end) >= 0 {
 		_, end = keys.TableSpan(id)
 	}
 	c.writing.Store(direct.Job(), codec)
@@ -292,8 +293,8 @@ func (c *compression) touch(span pebble.KeyRange) error {
 		return err
 	}
 	if it.First() {
-		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil && t.series != nil && areaOf(it.Key()) != areaHeaders {
-			return errors.Join(c.series.touchChunk(t.series, it.Key()), it.Close())
+		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil && t.series != nil && seriesstore.AreaOf(it.Key()) != seriesstore.AreaHeaders {
+			return errors.Join(c.series.TouchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.
 			c.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})

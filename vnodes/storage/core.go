@@ -118,3 +118,14 @@ type part struct{ *engineCore }
 type pageReader interface {
 	readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) ([]byte, *matcher, error)
 }
+
+// partStore has what the Store interfaces of the parts in other packages have in common.
+type partStore struct{ e *Engine }
+
+func (s partStore) Enter() error                         { return s.e.enter() }
+func (s partStore) Leave()                               { s.e.leave() }
+func (s partStore) Closing() bool                        { return s.e.closing.Load() }
+func (s partStore) UnlessEnding(err error) error         { return s.e.unlessEnding(err) }
+func (s partStore) ReadError(op string, err error) error { return s.e.readError(op, err) }
+func (s partStore) DB() *pebble.DB                       { return s.e.db }
+func (s partStore) Rewrite(b *pebble.Batch) error        { return s.e.rewrite(b) }

@@ -101,10 +101,10 @@ func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) 
 	if err := in.recordLoss(spans); err != nil {
 		return err
 	}
-	for _, s := range in.series.sortedStores() {
-		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.id }) {
-			s.turn <- struct{}{}
-			defer func() { <-s.turn }()
+	for _, s := range in.series.Sorted() {
+		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.ID() }) {
+			s.TakeTurn()
+			defer s.EndTurn()
 		}
 	}
 	for _, s := range spans {
@@ -263,8 +263,8 @@ func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
 	defer e.doubt.endAll()
 	defer e.hot.lockAll()()
 	if s := e.tables.Load().kinds.get(keys.TableOf(only.Start)); s != nil && s.series != nil {
-		s.series.mu.Lock()
-		defer s.series.mu.Unlock()
+		s.series.Lock()
+		defer s.series.Unlock()
 	}
 	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
 	if err != nil {

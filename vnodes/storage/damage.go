@@ -24,10 +24,10 @@ func wholeTable(id row.StorageID) Span { return Span{id, vnodes.MinToken, vnodes
 func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
 	for id := max(1, keys.TableOf(first)); id <= keys.TableOf(last); id++ {
 		s := wholeTable(id)
-		if id == keys.TableOf(first) && !in.series.has(id) {
+		if id == keys.TableOf(first) && !in.series.Has(id) {
 			s.First = keys.TokenOfBound(first)
 		}
-		if id == keys.TableOf(last) && !in.series.has(id) {
+		if id == keys.TableOf(last) && !in.series.Has(id) {
 			s.Last = keys.TokenOfBound(last)
 		}
 		spans = append(spans, s)

@@ -53,7 +53,7 @@ func (in *Integrity) divide(ms []row.Mutation, holes []hole) (sound, doubtful []
 		isDoubtful := func(marker byte, clustering []byte) bool {
 			key := append(append(prefix, marker), clustering...)
 			return slices.ContainsFunc(holes, func(h hole) bool { // a series table has other keys
-				return slices.ContainsFunc(h.Spans, hasToken) && (in.series.has(m.Storage) || h.mayHave(key))
+				return slices.ContainsFunc(h.Spans, hasToken) && (in.series.Has(m.Storage) || h.mayHave(key))
 			})
 		}
 		if isDoubtful(keys.MarkerHeader, nil) {

@@ -194,13 +194,13 @@ func Open(o Options) (*Engine, error) {
 		drop: make(chan struct{}, 1), flushed: make(chan struct{}, 1),
 	}
 	e.Vectors = vectors.New(vectors.Options{
-		Store: vectorStore{e}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
+		Store: vectorStore{partStore{e}}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
 		PageRows: buildRows, MaxStale: maxStaleEntries, RetryAfter: buildRetry,
 	})
 	e.Indexes.init(core, e, e.Vectors, e.Sync)
 	e.seals.init(core)
 	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
-	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
+	e.series.init(e, o.HeadBytes)
 	e.blobs.init(core, &o, e.compression.touch, &e.compactor)
 	e.compactor.init(core, e.Flush)
 	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, &o)
@@ -216,7 +216,7 @@ func Open(o Options) (*Engine, error) {
 	e.showPebble(o.Metrics)
 	e.Vectors.Show(o.Metrics)
 	e.seals.merger.show(o.Metrics)
-	e.series.show(o.Metrics)
+	e.series.Show(o.Metrics)
 	e.Tablespaces.show(o.Metrics)
 	e.startJobs(&o)
 	return e, nil
@@ -241,7 +241,7 @@ func (e *Engine) startJobs(o *Options) {
 	jobs.Go(e.watchPace)
 	e.seals.start()
 	if !o.Still && !o.scrubbing {
-		e.series.start()
+		e.series.Start()
 		e.blobs.start(e.direct)
 		jobs.Start(background.Job{Name: "table_drop_compaction", Wake: e.dropper.flushed, Step: e.dropper.compactDropped})
 	}

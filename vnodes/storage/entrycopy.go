@@ -18,6 +18,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storage/witness"
@@ -61,7 +62,7 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 		return err
 	}
 	defer in.leave()
-	ranges := []pebble.KeyRange{entriesWith(keys.SpaceEngine, seriesPrefix)}
+	ranges := []pebble.KeyRange{entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix)}
 	for _, prefix := range append([]string{cutPrefix, lostPrefix, recheckPrefix}, prefixes...) {
 		ranges = append(ranges, entriesWith(keys.SpaceSystem, prefix))
 	}

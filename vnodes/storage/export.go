@@ -33,7 +33,7 @@ var exportPages = sync.Pool{New: func() any { return new([]byte) }}
 
 // Export appends the page of a range that Read gives as an SSTable; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
 func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
-	if e.series.has(spec.Storage) {
+	if e.series.Has(spec.Storage) {
 		return e.exportSeries(ctx, *spec, dst)
 	}
 	page := exportPages.Get().(*[]byte)

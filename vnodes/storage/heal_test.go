@@ -323,7 +323,7 @@ func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
 		for i := range 100 {
 			check(t, applySeries(e, points(50_000, 50_002, fmt.Sprint(i))))
 		}
-		check(t, e.series.pack(t.Context(), e.series.all()[seriesTable], false))
+		check(t, e.series.Pack(t.Context(), e.series.All()[seriesTable], false))
 		want := readAll(t, e, all)
 		check(t, disk.FlipBit(fs, largestFile(e), at))
 		check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))

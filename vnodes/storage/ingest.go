@@ -140,7 +140,7 @@ func (in *Ingest) check(file []byte) (c checkedFile, err error) {
 			c.first = bytes.Clone(key)
 		}
 		c.last, c.bytes = append(c.last[:0], key...), c.bytes+len(key)+len(value)
-		if key[n] == keys.MarkerRow && in.e.series.has(in.id) {
+		if key[n] == keys.MarkerRow && in.e.series.Has(in.id) {
 			return checkSortedPoints(value)
 		}
 		if key[n] == keys.MarkerRow {

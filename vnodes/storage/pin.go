@@ -6,6 +6,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -70,7 +71,7 @@ func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
 	p.headerClock = e.headers.clock.Load()
 	p.Snapshot = &Snapshot{e: e, loss: loss}
 	// This comes last, so that all that was noted is older. A pin has no series tables, and needs none of their heads.
-	p.take(func() *pinned { return &pinned{Snapshot: e.db.NewSnapshot()} })
+	p.take(func() *seriesstore.Snapshot { return &seriesstore.Snapshot{Snapshot: e.db.NewSnapshot()} })
 	return p
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 )
 
 // Placement puts a table, with its indexes and views, in a tablespace.
@@ -110,7 +111,7 @@ func (m *Tablespaces) layOut(wanted map[row.StorageID]Placement) *layout {
 			whole(id, w.Tablespace)
 			l.guards[id] = guard
 		case t.series != nil:
-			for _, old := range areasBefore(id, t.series.def.Load(), w.Before()) {
+			for _, old := range seriesstore.AreasBefore(id, t.series.Definition(), w.Before()) {
 				l.spans = append(l.spans, placedSpan{old.Start, old.End, w.Tablespace})
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -164,10 +165,10 @@ func TestOldWindowsMove(t *testing.T) {
 				settleMoves()
 				files := must(e.files())
 				for window := range int64(4) {
-					at, found := windowAt(&d, window*d.Window), false
+					at, found := seriesstore.WindowAt(&d, window*d.Window), false
 					for i := range files {
 						f := &files[i]
-						if keys.TableOf(f.Smallest.UserKey) != seriesTable || at < areaOf(f.Smallest.UserKey) || at > areaOf(f.Largest.UserKey) {
+						if keys.TableOf(f.Smallest.UserKey) != seriesTable || at < seriesstore.AreaOf(f.Smallest.UserKey) || at > seriesstore.AreaOf(f.Largest.UserKey) {
 							continue
 						}
 						path := e.placement.realPath(e.pathOf(f))

@@ -121,8 +121,8 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 	definitions := map[row.StorageID]series.Definition{}
 	for _, span := range s.cut.Lost {
 		tables = append(tables, span.Storage)
-		if store := s.in.series.all()[span.Storage]; store != nil {
-			definitions[span.Storage] = *store.def.Load()
+		if store := s.in.series.All()[span.Storage]; store != nil {
+			definitions[span.Storage] = *store.Definition()
 		}
 	}
 	tables = slices.Compact(tables)
@@ -160,7 +160,7 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 // and the store has kept the rest.
 func (s *salvage) needs(e *direct.Entry) bool {
 	key := e.Key.UserKey
-	if len(key) < keys.FixedBytes || e.Blob != nil || keys.TableOf(key) == 0 || s.in.series.has(keys.TableOf(key)) {
+	if len(key) < keys.FixedBytes || e.Blob != nil || keys.TableOf(key) == 0 || s.in.series.Has(keys.TableOf(key)) {
 		return true
 	}
 	token := keys.TokenOfBound(key)
@@ -219,13 +219,13 @@ func (s *salvage) releaseIsDue() bool {
 
 // release deletes the part of a span before a partition from the checkpoint.
 func (s *salvage) release(ctx context.Context, span Span, next *row.Mutation) (err error) {
-	isSeries := s.from.series.has(span.Storage)
+	isSeries := s.from.series.Has(span.Storage)
 	if isSeries && next.Token == span.First || s.unreadable != nil {
 		return nil
 	}
 	cuts := []pebble.KeyRange{{Start: span.keys().Start, End: keys.AppendPrefix(nil, span.Storage, next.Token, next.Key)}}
 	if isSeries {
-		cuts, err = s.from.series.bounds(span.Storage, Span{span.Storage, span.First, next.Token - 1}.Range())
+		cuts, err = s.from.series.Bounds(span.Storage, Span{span.Storage, span.First, next.Token - 1}.Range())
 	}
 	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
 	err = errors.Join(err, s.in.store.Sync())

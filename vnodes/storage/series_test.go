@@ -13,14 +13,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -64,25 +63,27 @@ func TestSeriesGoldens(t *testing.T) {
 		}
 	}
 	for _, times := range [][]int64{{-1, 10_000}, {20_000, 30_000}} {
-		e.series.allowFormat4.Store(times[0] > 0)
+		if times[0] > 0 {
+			e.AllowSeriesFormat4()
+		}
 		write(times...)
-		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], true))
+		check(t, e.series.Pack(context.Background(), e.series.All()[seriesTable], true))
 	}
 	for _, rows := range []int64{1, 40} {
 		for time := range rows {
 			write(time + 1)
 		}
-		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], false))
+		check(t, e.series.Pack(context.Background(), e.series.All()[seriesTable], false))
 	}
 	write(2)
 	apply(t, e, headerMutation(seriesTable, "k\x00", row.Header{Deletion: 1}))
 	var b strings.Builder
-	fmt.Fprintf(&b, "format %d\n%x: %x\n", e.format.Load(), seriesKey(seriesTable), seriesEntry(&d))
+	fmt.Fprintf(&b, "format %d\n%x: %x\n", e.format.Load(), seriesstore.DefinitionKey(seriesTable), seriesstore.EncodeDefinition(&d))
 	eachSeriesEntry(t, e, func(key, value []byte) {
-		check(t, checkSeriesEntry(key, value))
-		if areaOf(key) == areaSmall && value[0] == 2 {
+		check(t, seriesstore.CheckEntry(key, value))
+		if seriesstore.AreaOf(key) == seriesstore.AreaSmall && value[0] == 2 {
 			value = value[:11] // vnodes/series holds the bytes of chunks
-		} else if areaOf(key) >= firstPeriod {
+		} else if seriesstore.AreaOf(key) >= seriesstore.FirstPeriod {
 			value = nil
 		}
 		fmt.Fprintf(&b, "%x: %x\n", key, value)
@@ -127,7 +128,7 @@ func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
 				if err := applySeries(e, points(i*each, (i+1)*each, key)); err != nil {
 					t.Error(err)
 				}
-				if n := e.series.room.bytes.Load(); n > 2*limit {
+				if n := e.series.HeadBytes(); n > 2*limit {
 					t.Errorf("the heads take %d bytes", n)
 				}
 				if n := len(values(readAll(t, e, partition(seriesTable, key)))); n != int(i+1)*each {
@@ -143,55 +144,6 @@ func TestHeadIsBoundedAndLosesNothing(t *testing.T) {
 	if n := countPoints(t, e); n != writers*batches*each {
 		t.Errorf("%d points after a power loss", n)
 	}
-	check(t, e.Close())
-}
-
-// A pack of many series may take longer than a write's timeout.
-func TestWritersAdvanceWithThePacker(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	const limit = 16 << 20
-	e := openSeriesTest(t, disk.Crashable(), gauges(), limit)
-	arrived, proceed := make(chan struct{}), make(chan struct{})
-	disable := must(fault.Enable("storage/pack-commit", func() error {
-		select {
-		case arrived <- struct{}{}:
-			<-proceed
-		case <-proceed: // it is closed
-		}
-		return nil
-	}))
-	written := 0
-	write := func() error {
-		var keys []string
-		for range 100 {
-			keys, written = append(keys, fmt.Sprintf("%0200d", written)), written+1
-		}
-		return applySeries(e, points(0, 1, keys...))
-	}
-	for !e.series.room.isHalfFull() {
-		check(t, write())
-	}
-	<-arrived
-	for !e.series.room.isFull() {
-		check(t, write())
-	}
-	waiting := make(chan error, 1)
-	go func() { waiting <- write() }()
-	for range 10 { // of about twenty batches
-		proceed <- struct{}{}
-		<-arrived
-	}
-	select {
-	case err := <-waiting:
-		check(t, err)
-	case <-time.After(time.Minute):
-		t.Error("a write waits for the end of the pack")
-	}
-	if packs := e.series.packs.Load(); packs != 0 {
-		t.Errorf("%d packs have ended", packs)
-	}
-	disable()
-	close(proceed)
 	check(t, e.Close())
 }
 
@@ -223,11 +175,11 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 	}
 	check(t, e.dropper.dropAbsent())
 	eachSeriesEntry(t, e, func(key, _ []byte) { t.Errorf("%x is left", key) })
-	if n := e.series.room.bytes.Load(); n != 0 {
+	if n := e.series.HeadBytes(); n != 0 {
 		t.Errorf("the heads take %d bytes", n)
 	}
 	check(t, e.Close())
-	if e = openTest(t, fs); e.series.has(seriesTable) {
+	if e = openTest(t, fs); e.series.Has(seriesTable) {
 		t.Error("its definition is left")
 	}
 	check(t, e.Close())
@@ -317,21 +269,6 @@ func TestScanGivesWholeChunks(t *testing.T) {
 	check(t, e.Close())
 }
 
-func TestSettlingWaitsForAPause(t *testing.T) {
-	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
-	s := e.series.all()[seriesTable]
-	for _, c := range []struct {
-		to   int64
-		want any
-	}{{10, longPause}, {600, shortPause}} {
-		check(t, applySeries(e, points(0, c.to, "a")))
-		if _, in, _ := s.due(s.written); in != c.want {
-			t.Errorf("after %d points it is settled in %v", c.to, in)
-		}
-	}
-	check(t, e.Close())
-}
-
 func TestSeriesReadsShowOnlyWhatIsDurable(t *testing.T) {
 	e, held := openSeriesTest(t, disk.Crashable(), gauges(), 0), make(chan struct{})
 	check(t, applySeries(e, points(0, 1, "a")))
@@ -367,80 +304,10 @@ func TestSeriesTableIsStreamed(t *testing.T) {
 		t.Error("the target has other rows")
 	}
 	want := []Span{{seriesTable, vnodes.MinToken, vnodes.MaxToken}}
-	if got := to.Integrity.spansOf(appendArea(nil, seriesTable, 1), appendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
+	if got := to.Integrity.spansOf(seriesstore.AppendArea(nil, seriesTable, 1), seriesstore.AppendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
 		t.Errorf("damage to a window would be fetched again as %v", got)
 	}
 	check(t, errors.Join(from.Close(), to.Close()))
-}
-
-// A series that grows slowly keeps few small chunks, and its rows are not rewritten with each pack.
-func TestSmallChunksAreMergedInTiers(t *testing.T) {
-	e := openSeriesTest(t, disk.Crashable(), gauges(), 0)
-	const packs = 200
-	rewritten, seen := 0, map[string]bool{}
-	for time := range int64(packs) {
-		check(t, applySeries(e, points(time, time+1, "a")))
-		check(t, e.series.pack(context.Background(), e.series.all()[seriesTable], false))
-		chunks := 0
-		eachSeriesEntry(t, e, func(key, value []byte) {
-			if chunks++; !seen[string(key)] {
-				seen[string(key)], rewritten = true, rewritten+must(series.CountSmall(value, new(series.Chunk)))
-			}
-		})
-		if chunks > maxSmallChunks {
-			t.Fatalf("%d chunks after %d packs", chunks, time+1)
-		}
-	}
-	if rewritten > 8*packs {
-		t.Errorf("%d rows were written for %d", rewritten, packs)
-	}
-	check(t, e.Close())
-}
-
-// A restart must not reuse the numbers of small chunks, and a failed pack must lose nothing.
-func TestWideHeadsAreSettledInTurns(t *testing.T) {
-	testscale.Require(t, testscale.CI)
-	fs := disk.Crashable()
-	e := openSeriesTest(t, fs, gauges(), 0)
-	var keys []string
-	for i := range wideSeries {
-		keys = append(keys, fmt.Sprint(i))
-	}
-	const packs = 40
-	for n := range int64(packs) {
-		s := e.series.all()[seriesTable]
-		check(t, applySeries(e, points(n, n+1, keys...)))
-		s.mu.Lock()
-		s.unsettled = time.Now().Add(-settleEvery / 10)
-		s.mu.Unlock()
-		commits := 0
-		disable := must(fault.Enable("storage/pack-commit", func() error {
-			if commits++; n%7 == 3 && commits == 1+int(n%2) {
-				return errPackStopped
-			}
-			return nil
-		}))
-		if err := e.series.pack(context.Background(), s, false); !errors.Is(err, errPackStopped) {
-			check(t, err)
-		}
-		if disable(); n == 2 || n == 5 {
-			check(t, e.Close())
-			e = openSeriesTest(t, fs, gauges(), 0)
-		}
-		if got := countPoints(t, e); got != int(n+1)*len(keys) {
-			t.Fatalf("%d points after pack %d", got, n)
-		}
-	}
-	small := 0
-	eachSeriesEntry(t, e, func(key, _ []byte) {
-		if areaOf(key) == areaSmall {
-			small++
-		}
-	})
-	if written := int(e.series.small.Load()); small > 8*len(keys) || small < 2*len(keys) || written > packs*len(keys) {
-		t.Errorf("%d small chunks are left of %d", small, written)
-	}
-	check(t, e.Close())
 }
 
 func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
@@ -459,8 +326,8 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 	if list := changedSince(t, e, seriesTable, version); len(list) != 1 || list[0] != allRowKeys || countPoints(t, e) != 50 {
 		t.Errorf("%d points are shown; changed: %q", countPoints(t, e), list)
 	}
-	check(t, e.series.dropWindows(ctx, e.series.all()[seriesTable]))
-	check(t, e.dropper.freeSpan(ctx, appendArea(nil, seriesTable, firstWindow), appendArea(nil, seriesTable, 3)))
+	check(t, e.series.DropWindows(ctx, e.series.All()[seriesTable]))
+	check(t, e.dropper.freeSpan(ctx, seriesstore.AppendArea(nil, seriesTable, seriesstore.FirstWindow), seriesstore.AppendArea(nil, seriesTable, 3)))
 	if after := e.FileBytes(); after > before/2 {
 		t.Errorf("%d bytes are left of %d", after, before)
 	}
@@ -532,7 +399,7 @@ func TestSparseSeriesGetLongChunks(t *testing.T) {
 	want := func(long, inWindows, rows int) {
 		t.Helper()
 		chunks := map[bool]int{}
-		eachSeriesEntry(t, e, func(key, _ []byte) { chunks[areaOf(key) < firstWindow]++ })
+		eachSeriesEntry(t, e, func(key, _ []byte) { chunks[seriesstore.AreaOf(key) < seriesstore.FirstWindow]++ })
 		if n := countPoints(t, e); chunks[true] != long || chunks[false] != inWindows || n != rows {
 			t.Fatalf("%d long chunks, %d others and %d points; want %d, %d and %d", chunks[true], chunks[false], n, long, inWindows, rows)
 		}

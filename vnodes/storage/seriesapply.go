@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/changed"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -25,7 +25,7 @@ func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
 	var points []series.Batch
 	for i := range batches {
 		b := &batches[i]
-		if !e.series.has(b.Storage) {
+		if !e.series.Has(b.Storage) {
 			ms = b.Mutations(ms)
 			continue
 		}
@@ -96,7 +96,7 @@ func (w *write) addHeadRows(t *table, m *row.Mutation) error {
 	} else {
 		h = w.heads.add(t)
 	}
-	def, before := t.series.def.Load(), len(h.own.Sections)
+	def, before := t.series.Definition(), len(h.own.Sections)
 	h.own.Section(m.Token, m.Key, nil) // its own: it is no larger than the mutation, as a section has to be
 	for i := range m.Rows {
 		if len(m.Key) == 0 || !def.HasTime(m.Rows[i].Clustering) {
@@ -117,7 +117,7 @@ func (st *seriesTables) addPoints(w *write, b *series.Batch) error {
 	if w.batch == nil {
 		w.batch = st.db.NewBatch()
 	}
-	def := t.series.def.Load()
+	def := t.series.Definition()
 	w.slots = append(w.slots, tableSlot(t.id))
 	for r := b.Read(); r.Next(); {
 		w.slots = append(w.slots, doubtSlot(t.id, r.Token))
@@ -157,7 +157,7 @@ func (st *seriesTables) prepareHeads(w *write, points []series.Batch) error {
 		h := &w.heads.list[i]
 		h.entry = h.batch().AppendEntry(h.entry[:0])
 	}
-	return st.awaitHeadRoom()
+	return st.AwaitHeadRoom()
 }
 
 // admitHeads is admitAgain and unseal for the tables of batches, which have no mutations.
@@ -182,11 +182,11 @@ func (st *seriesTables) applyWithHeads(w *write) error {
 	list, sequence := w.heads.list, uint64(0)
 	for i := range list {
 		if s := list[i].t.series; i == 0 || list[i-1].t != list[i].t {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			sequence = s.sequence
+			s.Lock()
+			defer s.Unlock()
+			sequence = s.NextSequence()
 		}
-		w.prefix = appendLogKey(w.prefix[:0], list[i].t.id, sequence)
+		w.prefix = seriesstore.AppendLogKey(w.prefix[:0], list[i].t.id, sequence)
 		_ = w.batch.Set(w.prefix, list[i].entry, nil) // fails only for indexed batches
 		sequence++
 	}
@@ -194,28 +194,9 @@ func (st *seriesTables) applyWithHeads(w *write) error {
 		return err
 	}
 	for i := range list {
-		st.points.Add(uint64(st.addToHead(list[i].t.series, list[i].batch())))
+		st.AddWrite(list[i].t.series, list[i].batch())
 	}
 	return nil
-}
-
-// addToHead adds the rows of the log's next entry, and counts them. REQUIRES: s.mu.
-func (st *seriesTables) addToHead(s *seriesStore, b *series.Batch) (rows int) {
-	if s.head == nil {
-		s.head = new(series.Head)
-	}
-	bytes, before := s.head.Bytes(), s.head.Rows()
-	s.head.Add(s.def.Load(), b)
-	rows = s.head.Rows() - before
-	s.sequence, s.fresh, s.widest, s.written = s.sequence+1, s.fresh+rows, max(s.widest, s.head.Series()), time.Now()
-	st.room.bytes.Add(int64(s.head.Bytes() - bytes))
-	if s.unsettled.IsZero() {
-		s.unsettled = s.written
-		st.wake() // it sets its timer
-	} else if st.room.isHalfFull() || isRipe(s.head) {
-		st.wake()
-	}
-	return rows
 }
 
 // noteChanges is seals.noteChanges for batches.

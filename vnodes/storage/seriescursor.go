@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -22,7 +23,8 @@ var fewSeriesRows = sizes.Vary("storage.fewSeriesRows", 32, 1)
 // Every series begins with a header entry, which is empty if the series has no header. So going to a series reads none
 // of its rows, and a series without rows in the read's slices counts as work. seekLT and prev stay inside the series.
 type seriesCursor struct {
-	w     *seriesWalk
+	w     *seriesstore.Walk
+	id    row.StorageID
 	upper []byte
 	one   bool // only the series that is sought: the others are not listed
 	few   bool // the read is likely to take few rows of a series
@@ -41,20 +43,20 @@ func (c *seriesCursor) open(ctx context.Context, from source, t *table, spec *st
 	if n := len(spec.Slices); n > 0 {
 		in = series.Span{Start: spec.Slices[0].Start, End: spec.Slices[n-1].End}
 	}
-	c.upper, c.one, c.prefix, c.rows = upper, spec.Key != nil, 0, nil
+	c.id, c.upper, c.one, c.prefix, c.rows = t.id, upper, spec.Key != nil, 0, nil
 	c.few = spec.NoRows || len(spec.Slices) > 1 || spec.RowLimit > 0 && spec.RowLimit <= fewSeriesRows ||
 		spec.PartitionRows > 0 && spec.PartitionRows <= fewSeriesRows
 	if c.after, c.until = nil, nil; !spec.Reverse && spec.Match == nil {
 		c.after, c.until = spec.After, spec.Local.Until
 	}
-	c.w, err = walkByTags(ctx, from, t, in, spec.Keys, spec.Range.End)
+	c.w, err = seriesstore.NewWalk(ctx, from, t.series, &t.headers, in, spec.Keys, spec.Range.End)
 	return err
 }
 
 func (c *seriesCursor) close() error {
 	w := c.w
 	c.w, c.upper, c.rows, c.after, c.until = nil, nil, nil, nil, nil
-	return w.close()
+	return w.Close()
 }
 
 // beginRows begins the series' rows from a key on. It leaves out those before and behind the page, which would be
@@ -62,7 +64,7 @@ func (c *seriesCursor) close() error {
 func (c *seriesCursor) beginRows(from []byte) {
 	in := series.Span{Start: from}
 	inside := func(p *row.Position) bool {
-		return p != nil && !p.Done && (c.one || p.Token == c.w.name.Token && bytes.Equal(p.Key, c.w.name.Key))
+		return p != nil && !p.Done && (c.one || p.Token == c.w.Name.Token && bytes.Equal(p.Key, c.w.Name.Key))
 	}
 	if from == nil && inside(c.after) {
 		in.Start = c.after.Clustering
@@ -70,7 +72,7 @@ func (c *seriesCursor) beginRows(from []byte) {
 	if !c.one && inside(c.until) {
 		in.End = behind(c.until.Clustering)
 	}
-	c.w.beginRows(in, false, c.few)
+	c.w.BeginRows(in, false, c.few)
 }
 
 // locate splits a key or a bound of an ordinary table into the first series that may have a key at or after it, and what
@@ -102,15 +104,15 @@ func (c *seriesCursor) isIn(key []byte) bool {
 
 // atHeader stands on the header of the walk's series.
 func (c *seriesCursor) atHeader() bool {
-	c.entry = append(keys.AppendPrefix(c.entry[:0], c.w.t.id, c.w.name.Token, c.w.name.Key), keys.MarkerHeader)
+	c.entry = append(keys.AppendPrefix(c.entry[:0], c.id, c.w.Name.Token, c.w.Name.Key), keys.MarkerHeader)
 	c.prefix, c.rows = len(c.entry)-1, nil
-	return c.w.err == nil && bytes.Compare(c.entry, c.upper) < 0
+	return c.w.Err == nil && bytes.Compare(c.entry, c.upper) < 0
 }
 
 // atRow stands on the next row of the walk, and reports false if it has none.
 func (c *seriesCursor) atRow() bool {
 	if len(c.rows) == 0 {
-		if c.rows = c.w.next().Rows; len(c.rows) == 0 {
+		if c.rows = c.w.Next().Rows; len(c.rows) == 0 {
 			return false
 		}
 	}
@@ -132,8 +134,8 @@ func (c *seriesCursor) seekGE(key []byte) bool {
 	if !c.isIn(key) {
 		name, _, ok := c.locate(key)
 		if c.prefix = 0; ok && c.one {
-			c.w.goTo(name)
-		} else if !ok || !c.w.seekSeries(name) {
+			c.w.GoTo(name)
+		} else if !ok || !c.w.SeekSeries(name) {
 			return false
 		}
 		if !c.atHeader() {
@@ -155,7 +157,7 @@ func (c *seriesCursor) seekRow(clustering []byte) bool {
 	i, _ := slices.BinarySearchFunc(c.rows, clustering, func(e row.Entry, key []byte) int {
 		return bytes.Compare(e.Clustering, key)
 	})
-	if !c.w.reverse && i > 0 && i < len(c.rows) {
+	if !c.w.Reverse && i > 0 && i < len(c.rows) {
 		c.rows = c.rows[i:]
 		return c.forward()
 	}
@@ -175,7 +177,7 @@ func (c *seriesCursor) next() bool {
 
 func (c *seriesCursor) nextPrefix() bool {
 	c.prefix, c.rows = 0, nil
-	return !c.one && c.w.nextSeries() && c.atHeader()
+	return !c.one && c.w.NextSeries() && c.atHeader()
 }
 
 // seekLT takes a row's key, or the end of a partition's keys.
@@ -191,13 +193,13 @@ func (c *seriesCursor) seekLT(key []byte) bool {
 	} else {
 		name.Key = name.Key[:len(name.Key)-1]
 	}
-	if c.prefix == 0 || name.Compare(c.w.name) != 0 {
-		c.w.goTo(name)
+	if c.prefix == 0 || name.Compare(c.w.Name) != 0 {
+		c.w.GoTo(name)
 	}
 	if !c.atHeader() {
 		return false
 	}
-	c.w.beginRows(in, true, c.few)
+	c.w.BeginRows(in, true, c.few)
 	return c.atRow() || c.atHeader()
 }
 
@@ -215,5 +217,5 @@ func (c *seriesCursor) value() ([]byte, error) {
 	if len(c.rows) > 0 {
 		return c.rows[0].Fragment, nil
 	}
-	return c.w.header(), c.w.err
+	return c.w.Header(), c.w.Err
 }

@@ -26,7 +26,8 @@ func (e *Engine) ReadPieces(ctx context.Context, spec *storeapi.ReadSpec, v stor
 		return 0, nil, err
 	}
 	p := piecePage{SeriesScan: s, spec: spec, v: v}
-	s.w.merger.Whole, s.sliced = p.takes, true
+	s.sliced = true
+	s.w.TakeWhole(p.takes)
 	stop, err = p.walk()
 	if errors.Is(err, row.ErrCorrupt) {
 		err = s.failed(err)
@@ -83,7 +84,7 @@ func (p *piecePage) oneSeries(resumed bool) (*row.Position, error) {
 		return nil, err
 	}
 	p.begun = true
-	p.w.beginRows(p.span, false, false)
+	p.w.BeginRows(p.span, false, false)
 	for p.NextPiece() {
 		last, err := p.onePiece()
 		if err != nil {

@@ -24,13 +24,16 @@ import (
 
 // hasSamples reports whether a read with ReadSpec.Samples is of a kind that gets them.
 func (st *seriesTables) hasSamples(spec *storeapi.ReadSpec) bool {
-	s := st.all()[spec.Storage]
+	s := st.All()[spec.Storage]
 	if s == nil || spec.Reverse || spec.NoRows || spec.Count || spec.Match != nil || spec.Local.Until != nil || len(spec.Slices) == 0 {
 		return false
 	}
-	d := s.def.Load()
+	d := s.Definition()
 	return !d.Desc && d.Time != types.Timeuuid
 }
+
+// tickSpan is some ticks, with both ends.
+type tickSpan struct{ first, last int64 }
 
 // samplePage is one call of readSamples.
 type samplePage struct {
@@ -42,7 +45,7 @@ type samplePage struct {
 
 	allowance allowance
 	chunk     series.Chunk
-	periods   []timeSpan // for each slice, the ticks whose bare keys it has
+	periods   []tickSpan // for each slice, the ticks whose bare keys it has
 	run, last []byte     // the samples that are not in the page yet; the key of the last row
 }
 
@@ -50,11 +53,11 @@ var samplePages = sync.Pool{New: func() any { return new(samplePage) }}
 
 func (e *Engine) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	scan := storeapi.SeriesSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, Keys: spec.Keys}
-	d := e.series.all()[spec.Storage]
+	d := e.series.All()[spec.Storage]
 	if d == nil {
 		return e.read(ctx, e.db, spec, buf) // it was dropped
 	}
-	scan.MinTime, scan.MaxTime = d.def.Load().TimesOf(series.Span{Start: spec.Slices[0].Start, End: spec.Slices[len(spec.Slices)-1].End})
+	scan.MinTime, scan.MaxTime = d.Definition().TimesOf(series.Span{Start: spec.Slices[0].Start, End: spec.Slices[len(spec.Slices)-1].End})
 	s, err := e.OpenSeries(ctx, &scan)
 	if err != nil {
 		return nil, err
@@ -79,12 +82,12 @@ func (e *Engine) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf [
 }
 
 // ticksOf returns the ticks whose keys, with nothing after the time, lie in a span.
-func (p *samplePage) ticksOf(in series.Span) (t timeSpan) {
-	d := p.w.def
+func (p *samplePage) ticksOf(in series.Span) (t tickSpan) {
+	d := p.w.Def
 	t.first, t.last = d.TimesOf(in)
 	if p.last = d.AppendTime(p.last[:0], t.first); !in.Holds(p.last) {
 		if t.first == math.MaxInt64 {
-			return noTimes
+			return tickSpan{math.MaxInt64, math.MinInt64}
 		}
 		t.first++
 	}
@@ -137,7 +140,7 @@ func (p *samplePage) oneSeries(in series.Span) (err error) {
 	p.page.Partition(p.Token, p.Key, nil)
 	p.begun, p.taken = true, 0
 	from := p.ticksOf(in).first
-	p.w.beginRows(in, false, false)
+	p.w.BeginRows(in, false, false)
 	for err == nil && p.room() > 0 && p.NextPiece() {
 		if p.Piece.Chunk == nil {
 			p.addRows(p.Piece.Rows, in)
@@ -192,13 +195,13 @@ func (p *samplePage) addColumns(from, to int) error {
 	for i := from; i < to; i++ {
 		run = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(run, uint64(ticks[i])), uint64(values.Words[i]))
 	}
-	p.run, p.last = run, p.w.def.AppendTime(p.last[:0], ticks[to-1])
+	p.run, p.last = run, p.w.Def.AppendTime(p.last[:0], ticks[to-1])
 	p.rows, p.taken = p.rows+to-from, p.taken+to-from
 	return nil
 }
 
 func (p *samplePage) addRows(rows []row.Entry, in series.Span) {
-	wanted, d := p.spec.Slices, p.w.def
+	wanted, d := p.spec.Slices, p.w.Def
 	for _, e := range rows {
 		if len(wanted) > 0 && !series.Span(wanted[0]).Reaches(e.Clustering) {
 			wanted = wanted[sort.Search(len(wanted), func(i int) bool { return series.Span(wanted[i]).Reaches(e.Clustering) }):]

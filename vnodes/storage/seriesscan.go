@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -22,7 +22,7 @@ type SeriesScan struct {
 	core   *engineCore
 	ctx    context.Context
 	spec   storeapi.SeriesSpec
-	w      *seriesWalk
+	w      *seriesstore.Walk
 	kept   series.Span // by retention
 	purge  *row.Purge  // nil: nothing is
 	header row.Header
@@ -68,23 +68,24 @@ func (s *SeriesScan) open() error {
 	}
 	for {
 		before := e.doubt.glance(e.doubt.wordOf(asRead))
-		span := t.series.def.Load().SpanOf(s.spec.MinTime, s.spec.MaxTime)
-		if s.w, err = walkByTags(s.ctx, e.db, t, span, s.spec.Keys, s.spec.Range.End); err != nil {
+		span := t.series.Definition().SpanOf(s.spec.MinTime, s.spec.MaxTime)
+		if s.w, err = seriesstore.NewWalk(s.ctx, e.db, t.series, &t.headers, span, s.spec.Keys, s.spec.Range.End); err != nil {
 			return s.failed(err)
 		}
 		if before.sawAll(&e.doubt) {
 			break
 		}
-		if err := errors.Join(s.w.close(), e.awaitPublished(s.ctx)); err != nil {
+		if err := errors.Join(s.w.Close(), e.awaitPublished(s.ctx)); err != nil {
 			return s.failed(err)
 		}
 	}
 	if s.purge = t.purge.Load(); s.purge != nil {
 		s.Floor = s.purge.Horizon
 	}
-	s.kept, s.w.merger.Whole = s.w.def.Kept(), s.isWhole
+	s.kept = s.w.Def.Kept()
+	s.w.TakeWhole(s.isWhole)
 	if err := s.failed(e.durable(s.ctx, asRead, t, nil)); err != nil {
-		return errors.Join(err, s.w.close())
+		return errors.Join(err, s.w.Close())
 	}
 	return nil
 }
@@ -112,20 +113,17 @@ func (s *SeriesScan) Close() error {
 	s.steps.End()
 	w := s.w
 	s.w = nil
-	return s.failed(w.close())
+	return s.failed(w.Close())
 }
-
-// pieceSteps is what a series or a chunk counts in sched.Steps.
-const pieceSteps = 8
 
 func (s *SeriesScan) alive() bool {
 	if s.sliced {
-		_ = s.steps.Add(s.ctx, pieceSteps) // the context is checked below
+		_ = s.steps.Add(s.ctx, seriesstore.PieceSteps) // the context is checked below
 	}
-	if s.w.err == nil {
-		s.w.err = s.ctx.Err()
+	if s.w.Err == nil {
+		s.w.Err = s.ctx.Err()
 	}
-	return s.w.err == nil
+	return s.w.Err == nil
 }
 
 // NextSeries goes to the next series, and reports false at the end.
@@ -139,10 +137,10 @@ func (s *SeriesScan) NextSeries() bool {
 	if first {
 		ok = s.seekFirst()
 	} else {
-		ok = w.nextSeries()
+		ok = w.NextSeries()
 	}
-	for ; ok && w.name.Token <= spec.Range.End && s.alive(); ok = w.nextSeries() {
-		if spec.Keys.Passes(w.name.Key) {
+	for ; ok && w.Name.Token <= spec.Range.End && s.alive(); ok = w.NextSeries() {
+		if spec.Keys.Passes(w.Name.Key) {
 			return s.enterSeries()
 		}
 	}
@@ -152,45 +150,45 @@ func (s *SeriesScan) NextSeries() bool {
 func (s *SeriesScan) seekFirst() bool {
 	r, after := s.spec.Range, s.spec.After
 	if after != nil && after.Token > r.Start && len(after.Key) > 0 {
-		return s.w.seekSeries(series.Name{Token: after.Token, Key: append(slices.Clip(after.Key), 0)})
+		return s.w.SeekSeries(series.Name{Token: after.Token, Key: append(slices.Clip(after.Key), 0)})
 	}
 	if after != nil {
 		r.Start = max(r.Start, after.Token)
 	}
-	return r.Start < r.End && s.w.seekSeries(series.Name{Token: r.Start + 1})
+	return r.Start < r.End && s.w.SeekSeries(series.Name{Token: r.Start + 1})
 }
 
 // Seek goes to one series, which need not exist. It reports false only after an error.
 func (s *SeriesScan) Seek(token vnodes.Token, key []byte) bool {
 	s.started = true
-	s.w.goTo(series.Name{Token: token, Key: key})
+	s.w.GoTo(series.Name{Token: token, Key: key})
 	return s.alive() && s.enterSeries()
 }
 
 func (s *SeriesScan) enterSeries() bool {
 	w := s.w
-	s.Token, s.Key, s.Header, s.header, s.begun = w.name.Token, w.name.Key, nil, row.EmptyHeader, false
-	if s.stored = append(s.stored[:0], w.header()...); len(s.stored) == 0 || w.err != nil {
-		return w.err == nil
+	s.Token, s.Key, s.Header, s.header, s.begun = w.Name.Token, w.Name.Key, nil, row.EmptyHeader, false
+	if s.stored = append(s.stored[:0], w.Header()...); len(s.stored) == 0 || w.Err != nil {
+		return w.Err == nil
 	}
 	s.Header = s.stored
-	if s.header, w.err = row.DecodeHeader(s.stored); s.purge != nil && w.err == nil {
+	if s.header, w.Err = row.DecodeHeader(s.stored); s.purge != nil && w.Err == nil {
 		if first, _ := s.purge.HeaderDue(&s.header); first <= s.purge.Horizon {
 			kept := s.purge.Header(&s.header)
 			s.Header = kept.Append(nil)
 		}
 	}
-	return w.err == nil
+	return w.Err == nil
 }
 
 // NextPiece goes to the series' next piece, and reports false if it has no more.
 func (s *SeriesScan) NextPiece() bool {
 	if !s.begun {
 		s.begun = true
-		s.w.beginRows(series.Span{}, s.spec.Reverse, false)
+		s.w.BeginRows(series.Span{}, s.spec.Reverse, false)
 	}
 	for s.alive() {
-		if s.Piece = s.w.next(); len(s.Piece.Rows) == 0 {
+		if s.Piece = s.w.Next(); len(s.Piece.Rows) == 0 {
 			return s.Piece.Chunk != nil
 		}
 		if s.spec.Reverse {
@@ -213,55 +211,15 @@ func (s *SeriesScan) visible(rows []row.Entry) []row.Entry {
 	kept := rows[:0]
 	s.arena = s.arena[:0]
 	for _, e := range rows {
-		if e.Fragment, s.arena = keptPoint(s.arena, e, &s.header, s.purge); len(e.Fragment) > 0 {
+		if e.Fragment, s.arena = seriesstore.KeptPoint(s.arena, e, &s.header, s.purge); len(e.Fragment) > 0 {
 			kept = append(kept, e)
 		}
 	}
 	return kept
 }
 
-// keptPoint returns what stays of a row under its partition's header and a purge, which may be nil. That is the row
-// itself, or lies in arena, to which it appends.
-func keptPoint(arena []byte, e row.Entry, h *row.Header, p *row.Purge) (row.View, []byte) {
-	v := row.View(e.Fragment)
-	replace := func(grown []byte) { v, arena = grown[len(arena):len(grown):len(grown)], grown }
-	if covered := h.Covering(e.Clustering); covered != row.NoDeletion && v.CoveredBy(covered) {
-		replace(row.Shadow(arena, v, covered))
-	}
-	if p != nil && p.Touches(v) {
-		replace(p.Row(arena, v))
-	}
-	if p != nil && p.Horizon != row.NoDeletion && len(v) > 0 && v.CoveredBy(p.Horizon) {
-		replace(series.Raise(arena, v, p.Horizon))
-	}
-	return v, arena
-}
-
 // isWhole is series.Merger.Whole.
 func (s *SeriesScan) isWhole(c *series.Chunk, first, last []byte) bool {
 	return s.kept.Holds(first) && s.kept.Holds(last) && (!s.raw || c.Irregular == 0) &&
-		!mayCover(&s.header, c, first, last) && !mayPurge(s.purge, c)
-}
-
-// mayCover reports whether a header may delete anything of a chunk between two keys.
-func mayCover(h *row.Header, c *series.Chunk, first, last []byte) bool {
-	return h.Deletion >= c.MinWrite || slices.ContainsFunc(h.Ranges, func(r row.RangeDeletion) bool {
-		return r.Timestamp >= c.MinWrite && bytes.Compare(r.Start, last) <= 0 && (r.End == nil || bytes.Compare(first, r.End) < 0)
-	})
-}
-
-// mayPurge reports whether a purge, which may be nil, may take anything from a chunk.
-func mayPurge(p *row.Purge, c *series.Chunk) bool {
-	return p != nil && c.MinWrite <= p.Horizon && (c.Irregular > 0 || hasDropped(p, c))
-}
-
-// hasDropped reports whether a chunk's plain rows may have cells that a purge takes at some horizon.
-func hasDropped(p *row.Purge, c *series.Chunk) bool {
-	if len(p.Dropped)+len(p.Hidden) == 0 {
-		return false
-	}
-	return slices.ContainsFunc(c.Columns(), func(id row.ColumnID) bool {
-		until, hidden := p.Hidden[id]
-		return slices.Contains(p.Dropped, id) || hidden && c.MinWrite <= until
-	})
+		!seriesstore.MayCover(&s.header, c, first, last) && !seriesstore.MayPurge(s.purge, c)
 }

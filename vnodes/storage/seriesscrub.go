@@ -12,6 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 )
 
 // unsoundChunks decodes a file's chunks and head entries, and computes their sums and rollups again. Checksums cannot
@@ -21,7 +22,7 @@ func (st *seriesTables) unsoundChunks(
 	ctx context.Context, r *sstable.Reader, f *pebble.SSTableInfo,
 ) (first, last []byte, why error) {
 	lowest, highest := keys.TableOf(f.Smallest.UserKey), keys.TableOf(f.Largest.UserKey)
-	if !slices.ContainsFunc(st.sortedStores(), func(s *seriesStore) bool { return lowest <= s.id && s.id <= highest }) {
+	if !slices.ContainsFunc(st.Sorted(), func(s *seriesstore.Table) bool { return lowest <= s.ID() && s.ID() <= highest }) {
 		return nil, nil, nil
 	}
 	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
@@ -33,12 +34,12 @@ func (st *seriesTables) unsoundChunks(
 		if bytes.Compare(key, f.Largest.UserKey) > 0 {
 			break
 		}
-		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.has(keys.TableOf(key)) {
+		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.Has(keys.TableOf(key)) {
 			continue
 		}
 		value, _, err := kv.Value(nil)
 		if err == nil {
-			err = checkSeriesEntry(key, value)
+			err = seriesstore.CheckEntry(key, value)
 		}
 		if err != nil && first == nil {
 			first, why = bytes.Clone(key), fmt.Errorf("a chunk of a series table is not sound: %w", err)
@@ -57,9 +58,9 @@ func (st *seriesTables) unsoundChunks(
 // costs the whole table, because the areas follow each other, and the log is not ordered by token.
 func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 	id := keys.TableOf(first)
-	from, _, okFirst := parseName(nil, first)
-	to, _, okLast := parseName(nil, last)
-	if !st.has(id) || keys.TableOf(last) != id || !okFirst || !okLast || areaOf(first) != areaOf(last) || from.Token == vnodes.MinToken {
+	from, _, okFirst := seriesstore.ParseName(nil, first)
+	to, _, okLast := seriesstore.ParseName(nil, last)
+	if !st.Has(id) || keys.TableOf(last) != id || !okFirst || !okLast || seriesstore.AreaOf(first) != seriesstore.AreaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
 	if st.enter() != nil {
@@ -67,12 +68,12 @@ func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 	}
 	defer st.leave()
 	span := Span{id, from.Token, to.Token}
-	areas, err := st.bounds(id, span.Range())
+	areas, err := st.Bounds(id, span.Range())
 	if err != nil { // further damage hides the other areas
 		return
 	}
 	d.Spans, d.inArea, d.allAreas = []Span{span}, new(pebble.KeyRange), areas
-	d.inArea.Start, d.inArea.End = areaBounds(id, areaOf(first), span.Range())
+	d.inArea.Start, d.inArea.End = seriesstore.AreaBounds(id, seriesstore.AreaOf(first), span.Range())
 }
 
 // cutOtherAreas removes the lost tokens from all areas of their series tables: the damage may have held a deletion of

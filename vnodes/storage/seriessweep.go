@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -37,8 +38,8 @@ func (s *sweep) sweepSeries(ctx context.Context, pace pacer) (upper []byte, err 
 			s.census.Freed = freed
 		}
 	}
-	s.from = appendArea(nil, s.t.id, areaHeaders)
-	upper = appendArea(nil, s.t.id, areaHeaders+1)
+	s.from = seriesstore.AppendArea(nil, s.t.id, seriesstore.AreaHeaders)
+	upper = seriesstore.AppendArea(nil, s.t.id, seriesstore.AreaHeaders+1)
 	s.short = upper // no run of headers is worth a range deletion
 	return upper, err
 }
@@ -114,17 +115,18 @@ func (s *sweep) countChunk(c *series.Chunk, size int) (dirty bool) {
 // rewriteSeries settles the table, and takes from its full chunks what they have to lose.
 func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 	store := s.t.series
-	if err := s.e.series.pack(ctx, store, true); err != nil {
+	if err := s.e.series.Pack(ctx, store, true); err != nil {
 		return err
 	}
-	for from := appendArea(nil, store.id, firstPeriod); from != nil; {
+	purge := &seriesstore.Purge{
+		Of: &s.purge, HasHeaders: &s.t.headers, StepBytes: seriesStepBytes, BytesPerStep: stepBytes, Freed: &s.census.Freed,
+		KeptRow: s.keptRow, LockWriters: s.e.hot.lockAll, Reopened: s.reopened, Changed: s.t.version.raiseAll,
+	}
+	for from := seriesstore.AppendArea(nil, s.t.id, seriesstore.FirstPeriod); from != nil; {
 		read := 0
 		err := errors.Join(s.e.space.admit(), sweepLooked.Hit())
 		if err == nil {
-			err = s.e.series.withTurn(ctx, store, func(p *packer) (err error) {
-				from, read, err = s.rewriteChunks(p, from)
-				return err
-			})
+			from, read, err = s.e.series.PurgeChunks(ctx, store, purge, from)
 		}
 		if err == nil && s.reopened() {
 			err = storeapi.ErrReopened
@@ -137,81 +139,4 @@ func (s *sweep) rewriteSeries(ctx context.Context, pace pacer) error {
 		}
 	}
 	return nil
-}
-
-// rewriteChunks is one step from a key on. It returns where the next one begins; nil: there is none.
-func (s *sweep) rewriteChunks(p *packer, from []byte) (next []byte, read int, err error) {
-	unlock := s.e.hot.lockAll() // as in open: no flush may hide a header
-	w, err := walkSeries(s.e.db, s.t, series.Span{})
-	if unlock(); err != nil {
-		return nil, 0, err
-	}
-	defer func() { err = errors.Join(err, w.close()) }()
-	it, header := w.fulls, row.EmptyHeader
-	p.prefix = p.prefix[:0]
-	for ok := it.SeekGE(from); ok; ok = it.Next() {
-		key := it.Key()
-		if read >= seriesStepBytes {
-			next = bytes.Clone(key)
-			break
-		}
-		if len(p.prefix) == 0 || !bytes.HasPrefix(key, p.prefix) {
-			name, _, ok := parseName(nil, key)
-			if !ok {
-				return nil, 0, keys.UnknownMarker(key)
-			}
-			w.goTo(name)
-			p.prefix = append(p.prefix[:0], key[:keys.Split(key)+1]...)
-			if header, err = row.DecodeHeader(bytes.Clone(w.header())); err != nil {
-				return nil, 0, err
-			}
-		}
-		stored := w.value(it)
-		if w.err != nil {
-			return nil, 0, nil // close returns it
-		}
-		decoded, err := s.rewriteChunk(p, key, stored, &header)
-		if err != nil {
-			return nil, 0, err
-		}
-		read += len(key) + len(stored) + decoded/16
-		p.checkpoint(pieceSteps + decoded/stepBytes)
-	}
-	if it.Error() != nil || p.batch.Empty() || s.reopened() {
-		return next, read, it.Error()
-	}
-	defer s.t.version.raiseAll()
-	return next, read, p.commit(nil)
-}
-
-// rewriteChunk replaces a chunk that has something to lose. It returns the bytes of the rows that it decoded.
-func (s *sweep) rewriteChunk(p *packer, key, stored []byte, h *row.Header) (decoded int, err error) {
-	c := &p.chunk
-	if err := c.Open(stored); err != nil {
-		return 0, err
-	}
-	p.key = p.def.AppendFirst(p.key[:0], c)
-	raises := c.MinWrite < c.MaxWrite && c.MaxWrite <= s.purge.Horizon
-	if !raises && !mayCover(h, c, p.key, key[len(p.prefix):]) && !mayPurge(&s.purge, c) {
-		return 0, nil
-	}
-	if p.old, p.oldArena, err = c.AppendRows(p.old[:0], p.oldArena[:0], 0, c.Rows, row.NoDeletion); err != nil {
-		return 0, err
-	}
-	p.rows, p.arena = p.rows[:0], p.arena[:0]
-	changed := raises
-	for _, e := range p.old {
-		changed = changed || !bytes.Equal(s.keptRow(e.Fragment, h.Covering(e.Clustering)), e.Fragment)
-		if e.Fragment, p.arena = keptPoint(p.arena, e, h, &s.purge); len(e.Fragment) > 0 {
-			p.rows = append(p.rows, e)
-		}
-	}
-	if !changed {
-		return c.RowBytes, nil
-	}
-	before := p.batch.Len()
-	_ = p.batch.Delete(key, nil) // batches that are not indexed take anything
-	err = p.putFulls(p.rows, false)
-	s.census.Freed += int64(max(1, 2*len(key)+len(stored)-(p.batch.Len()-before)))
-	return c.RowBytes, err
 }

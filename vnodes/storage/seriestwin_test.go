@@ -20,6 +20,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -231,7 +232,7 @@ func (h *history) pack() {
 	if h.IntN(5) == 0 && h.headBytes > 1<<20 { // with a small head, the packer's own failure would refuse the next write
 		defer must(fault.Enable("storage/pack-commit", func() error { return errPackStopped }))()
 	}
-	if err := h.e.series.pack(context.Background(), h.e.series.all()[seriesTable], h.IntN(6) == 0); !errors.Is(err, errPackStopped) {
+	if err := h.e.series.Pack(context.Background(), h.e.series.All()[seriesTable], h.IntN(6) == 0); !errors.Is(err, errPackStopped) {
 		check(h.t, err)
 	}
 }
@@ -468,10 +469,10 @@ func (h *history) samples() {
 func (h *history) checkChunks() {
 	check(h.t, h.e.CompactTable(context.Background(), seriesTable))
 	var last []byte
-	areas := map[string]area{}
+	areas := map[string]seriesstore.Area{}
 	eachSeriesEntry(h.t, h.e, func(key, value []byte) {
-		check(h.t, checkSeriesEntry(key, value))
-		if areaOf(key) == areaHeaders {
+		check(h.t, seriesstore.CheckEntry(key, value))
+		if seriesstore.AreaOf(key) == seriesstore.AreaHeaders {
 			return
 		}
 		var c series.Chunk
@@ -479,11 +480,11 @@ func (h *history) checkChunks() {
 		rows, _, err := c.AppendRows(nil, nil, 0, c.Rows, row.NoDeletion)
 		check(h.t, err)
 		first := append(slices.Clone(key[:keys.Split(key)+1]), rows[0].Clustering...)
-		a := areaOf(key)
+		a := seriesstore.AreaOf(key)
 		for _, e := range rows {
-			window := windowAt(&h.def, h.def.TimeAt(e.Clustering))
+			window := seriesstore.WindowAt(&h.def, h.def.TimeAt(e.Clustering))
 			place := fmt.Sprintf("%x %d", key[keys.FixedBytes:keys.Split(key)], window)
-			if other, seen := areas[place]; seen && other != a || a != window && a != window.period() {
+			if other, seen := areas[place]; seen && other != a || a != window && a != window.Period() {
 				h.t.Fatalf("the chunk %x has a row of window %d, which belongs elsewhere", key, window)
 			}
 			areas[place] = a
@@ -496,7 +497,7 @@ func (h *history) checkChunks() {
 		}
 		last = slices.Clone(key)
 	})
-	if n := h.e.series.room.bytes.Load(); n != 0 {
+	if n := h.e.series.HeadBytes(); n != 0 {
 		h.t.Fatalf("the heads of a settled table take %d bytes", n)
 	}
 }

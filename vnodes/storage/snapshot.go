@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -38,20 +39,20 @@ func (o *openSnapshots) outwait(ctx context.Context, upTo time.Time) bool {
 // Snapshot pins a consistent state to stream from. Close it: it keeps old versions and files alive.
 type Snapshot struct {
 	e    *Engine
-	snap *pinned // nil: the engine was closed already
-	loss *Loss   // from before snap; a later cut removes rows from snapshots too
+	snap *seriesstore.Snapshot // nil: the engine was closed already
+	loss *Loss                 // from before snap; a later cut removes rows from snapshots too
 }
 
 // NewSnapshot pins the current state (tables on disk; memory tables are read live). Of a closed engine it gives one
 // whose reads fail.
 func (e *Engine) NewSnapshot() *Snapshot {
 	s := &Snapshot{e: e, loss: e.Integrity.Loss()}
-	s.take(e.series.pin)
+	s.take(e.series.NewSnapshot)
 	return s
 }
 
 // take calls pin until that has all visible writes (published.go).
-func (s *Snapshot) take(pin func() *pinned) {
+func (s *Snapshot) take(pin func() *seriesstore.Snapshot) {
 	e := s.e
 	if e.enter() != nil {
 		return

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/changed"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -50,8 +51,8 @@ type table struct {
 	setsRows atomic.Bool
 
 	id     row.StorageID
-	memory *memTable    // nil: on disk
-	series *seriesStore // nil: an ordinary table
+	memory *memTable          // nil: on disk
+	series *seriesstore.Table // nil: an ordinary table
 
 	indexes   atomic.Pointer[[]*index]    // nil: it has none
 	tags      atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
@@ -184,7 +185,8 @@ func (e *Engine) ChangeTables(change TableChange) error {
 		}
 	}
 	e.Vectors.Wake()
-	looks := []chan struct{}{e.Indexes.look, e.compression.look, e.series.look, e.blobs.rewriter.look}
+	e.series.Wake()
+	looks := []chan struct{}{e.Indexes.look, e.compression.look, e.blobs.rewriter.look}
 	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
 		looks = append(looks, e.dropper.drop)
 	}
@@ -220,7 +222,7 @@ func (s *tableSet) indexesOf(change *TableChange) (list []*index) {
 
 // newTable is called with e.mu held.
 func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
-	t := &table{id: id, series: e.series.all()[id]}
+	t := &table{id: id, series: e.series.All()[id]}
 	if kind == InMemory {
 		t.memory = newMemTable(&e.hot.full)
 	}
@@ -388,7 +390,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
 	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, headersName(id)), nil)
 	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(id)), nil)
-	_ = b.Delete(seriesKey(id), nil)
+	_ = b.Delete(seriesstore.DefinitionKey(id), nil)
 	_ = b.Delete(zonesKey(id), nil)
 	_ = b.Delete(walkKey(id), nil)
 	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)), keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id+1)), nil)
@@ -399,7 +401,7 @@ func (d *dropper) dropStored(id row.StorageID) error {
 	d.mu.Lock()
 	delete(d.mu.headers, id)
 	delete(d.mu.rowSizes, id)
-	d.series.forget(id)
+	d.series.Forget(id)
 	d.mu.Unlock()
 	d.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := d.db.EstimateDiskUsage(lower, upper)
@@ -445,7 +447,7 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	}
 	defer e.seals.beginReplacing(t, r)()
 	if t.series != nil {
-		return e.series.deleteRange(t.series, r)
+		return e.series.DeleteRange(t.series, r)
 	}
 	if t.memory != nil {
 		for _, part := range keys.Unwrap(r) {
@@ -497,7 +499,7 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 // diskUsage estimates the bytes in files of a range that doesn't wrap.
 func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
 	if t.series != nil {
-		return e.series.size(t.id, r)
+		return e.series.Size(t.id, r)
 	}
 	return e.db.EstimateDiskUsage(keys.AppendRangeBounds(nil, nil, t.id, r))
 }

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/series"
 )
 
 // unflushed counts the bytes that a table has in Pebble's memtables, which Pebble doesn't divide by key range. Each
@@ -45,14 +44,8 @@ func (s *tableSet) noteWritten(ms []row.Mutation) {
 func (t *table) unflushedBytes() uint64 {
 	flushed := t.unflushed.flushed.Load() // first, so that it is not above written
 	size := t.unflushed.written.Load() - flushed
-	if s := t.series; s != nil {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		for _, head := range []*series.Head{s.head, s.frozen} {
-			if head != nil {
-				size += uint64(head.Bytes())
-			}
-		}
+	if t.series != nil {
+		size += t.series.HeadBytes()
 	}
 	return size
 }

@@ -17,15 +17,7 @@ import (
 )
 
 // vectorStore implements vectors.Store.
-type vectorStore struct{ e *Engine }
-
-func (s vectorStore) Enter() error                         { return s.e.enter() }
-func (s vectorStore) Leave()                               { s.e.leave() }
-func (s vectorStore) Closing() bool                        { return s.e.closing.Load() }
-func (s vectorStore) UnlessEnding(err error) error         { return s.e.unlessEnding(err) }
-func (s vectorStore) ReadError(op string, err error) error { return s.e.readError(op, err) }
-func (s vectorStore) DB() *pebble.DB                       { return s.e.db }
-func (s vectorStore) Rewrite(b *pebble.Batch) error        { return s.e.rewrite(b) }
+type vectorStore struct{ partStore }
 
 func (s vectorStore) Indexes() (all []*vectors.Index) {
 	indexes := s.e.tables.Load().indexes

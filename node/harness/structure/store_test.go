@@ -13,7 +13,7 @@ const store = "vnodes/storage"
 var storeBase = []string{"direct", "keys", "lend", "storefile"}
 
 // maxStoreLines bounds the source of the package vnodes/storage itself. It only shrinks.
-const maxStoreLines = 26_500
+const maxStoreLines = 24_000
 
 func TestTheStoresPartsStandAlone(t *testing.T) {
 	all, _ := load(t)

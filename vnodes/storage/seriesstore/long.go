@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"bytes"
@@ -18,18 +18,15 @@ import (
 var (
 	// A window is sparse with sparseRows, and with as many more as make sparseRate rows in a whole window. So a series that
 	// is written often has chunks in its window from the first minutes on.
-	sparseRows  = sizes.Vary("storage.sparseRows", 16, 1)
+	sparseRows  = sizes.Vary("seriesstore.sparseRows", 16, 1)
 	sparseRate  = series.FullRows / 2
-	sparseBytes = sizes.Vary("storage.sparseBytes", 64<<10, 64)
+	sparseBytes = sizes.Vary("seriesstore.sparseBytes", 64<<10, 64)
 )
 
-// AllowSeriesFormat4 lets the store write long chunks, and chunks of version 2. From the first on, earlier releases refuse it.
-func (e *Engine) AllowSeriesFormat4() { e.series.allowFormat4.Store(true) }
-
 // findLongChunks notes whether a table that is being opened has any.
-func (st *seriesTables) findLongChunks(s *seriesStore) error {
-	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{
-		LowerBound: appendArea(nil, s.id, firstPeriod), UpperBound: appendArea(nil, s.id, firstWindow),
+func (st *Tables) findLongChunks(s *Table) error {
+	it, err := lend.Iter(st.store.DB().NewIter(&pebble.IterOptions{
+		LowerBound: AppendArea(nil, s.id, FirstPeriod), UpperBound: AppendArea(nil, s.id, FirstWindow),
 	}))
 
 	if err != nil {
@@ -70,17 +67,17 @@ func (p *packer) mergeIntoPeriod(rows []row.Entry) (err error) {
 		return nil
 	}
 	p.s.long.Store(true)
-	p.enter(first.period())
+	p.enter(first.Period())
 	return p.putFulls(sparse, p.def.Desc)
 }
 
 // withLongChunks deletes the series' long chunks that reach into some windows, and a short one on each side of them. It
 // returns their rows, merged with others.
-func (p *packer) withLongChunks(rows []row.Entry, first, last area) ([]row.Entry, error) {
+func (p *packer) withLongChunks(rows []row.Entry, first, last Area) ([]row.Entry, error) {
 	it, c := p.fulls, &p.chunk
 	p.old, p.oldArena = p.old[:0], p.oldArena[:0]
 	var before []byte // the key of the chunk before the windows, if it is short
-	ok := p.seekIn(first.period())
+	ok := p.seekIn(first.Period())
 	for ; ok && p.windowOf(row.Entry{Clustering: it.Key()[len(p.prefix):]}) < first; ok = p.nextIn() {
 		if err := openAt(it, c); err != nil {
 			return nil, err
@@ -94,7 +91,7 @@ func (p *packer) withLongChunks(rows []row.Entry, first, last area) ([]row.Entry
 	}
 	for behind := false; ok && !behind; ok = p.nextIn() {
 		err := openAt(it, c)
-		behind = min(windowAt(p.def, c.MinTime), windowAt(p.def, c.MaxTime)) > last
+		behind = min(WindowAt(p.def, c.MinTime), WindowAt(p.def, c.MaxTime)) > last
 		if err == nil && (!behind || isShort(c)) {
 			p.old, p.oldArena, err = c.AppendRows(p.old, p.oldArena, 0, c.Rows, row.NoDeletion)
 			_ = p.batch.Delete(it.Key(), nil) // a chunk with the same last key is set behind this
@@ -124,9 +121,9 @@ func openAt(it lend.Iterator, c *series.Chunk) error {
 
 // trimPeriod takes the expired rows out of the long chunks of the period that has the cut-off.
 func (p *packer) trimPeriod() (err error) {
-	period := windowAt(p.def, p.def.Cutoff).period()
-	it, err := lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{
-		LowerBound: appendArea(nil, p.s.id, period), UpperBound: appendArea(nil, p.s.id, period+1),
+	period := WindowAt(p.def, p.def.Cutoff).Period()
+	it, err := lend.Iter(p.owner.store.DB().NewIter(&pebble.IterOptions{
+		LowerBound: AppendArea(nil, p.s.id, period), UpperBound: AppendArea(nil, p.s.id, period+1),
 	}))
 
 	if err != nil {

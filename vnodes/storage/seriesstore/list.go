@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"bytes"
@@ -30,7 +30,7 @@ const (
 )
 
 // maxListBytes bounds the list of one table: over a million series. Beyond it, series are listed from their chunks.
-var maxListBytes = sizes.Vary("storage.maxListBytes", 256<<20, 128)
+var maxListBytes = sizes.Vary("seriesstore.maxListBytes", 256<<20, 128)
 
 // timeSpan is some ticks, with both ends.
 type timeSpan struct{ first, last int64 }
@@ -81,14 +81,14 @@ type listState struct {
 }
 
 // windowSpan is the areas of some windows, with both ends.
-type windowSpan struct{ first, last area }
+type windowSpan struct{ first, last Area }
 
-func (s *listState) covers(first, last area) bool {
+func (s *listState) covers(first, last Area) bool {
 	return slices.ContainsFunc(s.covered, func(c windowSpan) bool { return c.first <= first && last <= c.last })
 }
 
 // currentList returns the table's list, or nil if the table has too many series.
-func (s *seriesStore) currentList() *seriesList {
+func (s *Table) currentList() *seriesList {
 	l, cutoff := s.list.Load(), s.def.Load().Cutoff
 	if l != nil {
 		switch st := l.state(); {
@@ -186,7 +186,7 @@ func (l *seriesList) addHead(view series.HeadView) {
 
 // cover adds the series of some windows, unless another reader has. An area of a million series may take longer than
 // any read may, so a read that has timed out still finishes the area, and leaves less to the next.
-func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, in windowSpan) error {
+func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *Table, hasHeaders *atomic.Bool, in windowSpan) error {
 	select {
 	case l.covering <- struct{}{}:
 		defer func() { <-l.covering }()
@@ -197,38 +197,38 @@ func (l *seriesList) cover(ctx context.Context, db *pebble.DB, t *table, in wind
 	if st.covers(in.first, in.last) {
 		return nil
 	}
-	w, err := walkSeries(db, t, series.Span{}) // one moment, so no row moves meanwhile
+	w, err := walkSeries(db, t, hasHeaders, series.Span{}) // one moment, so no row moves meanwhile
 	if err != nil {
 		return err
 	}
 	if !st.hasSmall {
 		l.addHead(w.heads[0])
-		l.addArea(w, areaSmall)
+		l.addArea(w, AreaSmall)
 		l.mu.Lock()
-		l.hasSmall = w.err == nil
+		l.hasSmall = w.Err == nil
 		l.mu.Unlock()
 	}
-	w.eachArea(in.first.period(), in.last.period(), func(a area) {
+	w.eachArea(in.first.Period(), in.last.Period(), func(a Area) {
 		if !st.covers(a, a) && w.goesOn(ctx) {
 			l.addArea(w, a)
-			l.noteCovered(windowSpan{a, a}, w.err)
+			l.noteCovered(windowSpan{a, a}, w.Err)
 		}
 	})
-	w.eachArea(in.first, in.last, func(a area) {
+	w.eachArea(in.first, in.last, func(a Area) {
 		if !st.covers(a, a) && w.goesOn(ctx) {
 			l.addArea(w, a)
-			l.noteCovered(windowSpan{in.first, a}, w.err)
+			l.noteCovered(windowSpan{in.first, a}, w.Err)
 		}
 	})
-	err = w.close()
+	err = w.Close()
 	l.noteCovered(in, err)
 	return err
 }
 
 // goesOn ends the walk with the error of a context, if it has one.
-func (w *seriesWalk) goesOn(ctx context.Context) bool {
-	w.err = cmp.Or(w.err, ctx.Err())
-	return w.err == nil
+func (w *Walk) goesOn(ctx context.Context) bool {
+	w.Err = cmp.Or(w.Err, ctx.Err())
+	return w.Err == nil
 }
 
 func (l *seriesList) noteCovered(in windowSpan, failed error) {
@@ -249,7 +249,7 @@ func (l *seriesList) noteCovered(in windowSpan, failed error) {
 }
 
 // addArea adds the series of an area, and leaves an error in the walk.
-func (l *seriesList) addArea(w *seriesWalk, a area) {
+func (l *seriesList) addArea(w *Walk, a Area) {
 	var found []listedSeries
 	var c series.Chunk
 	var prefix []byte
@@ -257,26 +257,26 @@ func (l *seriesList) addArea(w *seriesWalk, a area) {
 	if !l.state().overflowed.IsZero() {
 		return
 	}
-	for ok := it.SeekGE(appendArea(nil, w.t.id, a)); w.valid(it, ok) && areaOf(it.Key()) == a && size <= maxListBytes; ok = it.Next() {
+	for ok := it.SeekGE(AppendArea(nil, w.t.id, a)); w.valid(it, ok) && AreaOf(it.Key()) == a && size <= maxListBytes; ok = it.Next() {
 		if key := it.Key(); prefix == nil || !bytes.HasPrefix(key, prefix) {
-			name, _, ok := parseName(nil, key)
+			name, _, ok := ParseName(nil, key)
 			if !ok {
-				w.err = keys.UnknownMarker(key)
-			} else if w.t.series.closing.Load() {
-				w.err = storeapi.ErrClosed
+				w.Err = keys.UnknownMarker(key)
+			} else if w.t.closing.Load() {
+				w.Err = storeapi.ErrClosed
 			}
 			found, prefix = append(found, listedSeries{name, noTimes}), append(prefix[:0], key[:keys.Split(key)]...)
 			size += listedBytes + len(name.Key)
 		}
 		var times timeSpan
 		var err error
-		if a == areaSmall {
-			times.first, times.last, err = w.def.TimesOfSmall(w.value(it), &c)
+		if a == AreaSmall {
+			times.first, times.last, err = w.Def.TimesOfSmall(w.value(it), &c)
 		} else {
 			err = openAt(it, &c)
 			times = timeSpan{c.MinTime, c.MaxTime}
 		}
-		if w.err = errors.Join(w.err, err); w.err != nil {
+		if w.Err = errors.Join(w.Err, err); w.Err != nil {
 			return
 		}
 		found[len(found)-1].timeSpan = found[len(found)-1].with(times)
@@ -299,42 +299,42 @@ type tagSearch struct {
 	at     [3]int        // in each list: the name that passed last
 }
 
-// walkByTags is walkSeries for a read that wants only the series that pass a filter, up to a token. The walk may still
-// list others, but without their rows.
-func walkByTags(ctx context.Context, from source, t *table, in series.Span, keys *keyfilter.Filter,
-	until vnodes.Token,
-) (*seriesWalk, error) {
+// NewWalk begins a walk over the rows of a span, which the caller closes. With a filter, only the series that pass
+// it are wanted, up to a token. The walk may still list others, but without their rows.
+func NewWalk(ctx context.Context, from Source, t *Table, hasHeaders *atomic.Bool, in series.Span,
+	keys *keyfilter.Filter, until vnodes.Token,
+) (*Walk, error) {
 	db, now := from.(*pebble.DB) // a snapshot may have series that were gone when the list was made
 	for keys != nil && now && !in.IsEmpty() {
-		l := t.series.currentList()
+		l := t.currentList()
 		if l == nil {
 			break
 		}
 		var windows windowSpan
-		windows.first, windows.last = windowsOf(t.series.def.Load(), in)
+		windows.first, windows.last = windowsOf(t.def.Load(), in)
 		if st := l.state(); !st.covers(windows.first, windows.last) { // before the view, for the same reason
-			if err := l.cover(ctx, db, t, windows); err != nil {
+			if err := l.cover(ctx, db, t, hasHeaders, windows); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		w, err := walkSeries(db, t, in)
+		w, err := walkSeries(db, t, hasHeaders, in)
 		if err != nil {
 			return nil, err
 		}
-		if st := l.state(); st.overflowed.IsZero() && st.cutoff <= w.def.Cutoff && t.series.list.Load() == l {
+		if st := l.state(); st.overflowed.IsZero() && st.cutoff <= w.Def.Cutoff && t.list.Load() == l {
 			w.search = &tagSearch{ctx: ctx, keys: keys, until: until, times: st.times}
-			w.search.wanted.first, w.search.wanted.last = w.def.TimesOf(w.span)
+			w.search.wanted.first, w.search.wanted.last = w.Def.TimesOf(w.span)
 			for k, list := range [3][]series.Name{st.names, w.heads[0].Names(), w.heads[1].Names()} {
 				w.search.lists[k] = l.hashes[k].search(list, keys)
 			}
 			return w, nil
 		}
-		if err := w.close(); err != nil {
+		if err := w.Close(); err != nil {
 			return nil, err
 		}
 	}
-	return walkSeries(from, t, in)
+	return walkSeries(from, t, hasHeaders, in)
 }
 
 // storedTimes returns the times at which the series that next has returned may have wanted rows in chunks.
@@ -346,7 +346,7 @@ func (s *tagSearch) storedTimes(name series.Name) timeSpan {
 }
 
 // shortTagSearch is how many names a search may pass over within one step of its caller.
-var shortTagSearch = sizes.Vary("storage.shortTagSearch", 1024, 1)
+var shortTagSearch = sizes.Vary("seriesstore.shortTagSearch", 1024, 1)
 
 // next returns the first series at or after a name that passes, if that is before best. Otherwise it returns best.
 func (s *tagSearch) next(from series.Name, back bool, best *series.Name) (*series.Name, error) {

@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"context"
@@ -33,7 +33,7 @@ const (
 )
 
 // ripeRows is the least that is packed for its own sake: each pack leaves a range deletion in Pebble.
-var ripeRows = sizes.Vary("storage.ripeRows", 32<<10, 2)
+var ripeRows = sizes.Vary("seriesstore.ripeRows", 32<<10, 2)
 
 // isRipe reports whether a head's series fill a chunk each, on average, or one is long: a read sorts its rows.
 func isRipe(h *series.Head) bool {
@@ -43,21 +43,21 @@ func isRipe(h *series.Head) bool {
 const packerJob = "series_compaction"
 
 // setUrgency gives the packer a larger share as the heads fill, and the largest when they are half full.
-func (st *seriesTables) setUrgency() {
-	st.jobs.Scheduler().SetUrgency(packerJob, int(2*sched.MaxUrgency*st.room.bytes.Load()/max(st.room.limit, 1)))
+func (st *Tables) setUrgency() {
+	st.options.Jobs.Scheduler().SetUrgency(packerJob, int(2*sched.MaxUrgency*st.room.bytes.Load()/max(st.room.limit, 1)))
 }
 
 // packer returns the job that packs heads.
-func (st *seriesTables) packer() background.Job {
+func (st *Tables) packer() background.Job {
 	failing := false
 	step := func(ctx context.Context, run *background.Run) error {
 		st.setUrgency()
 		defer st.setUrgency()
 		wait, failure := st.packDue(ctx)
 		st.room.announce(failure)
-		err := st.unlessEnding(failure)
+		err := st.store.UnlessEnding(failure)
 		if err != nil && !failing {
-			st.logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
+			st.options.Logger.Warn("storage: cannot pack the rows of a series table; retrying", "err", err)
 		}
 		if failing = failure != nil; failing {
 			wait = packRetry
@@ -71,36 +71,36 @@ func (st *seriesTables) packer() background.Job {
 }
 
 // packDue does what is due, and returns when to look again; 0: when something is written.
-func (st *seriesTables) packDue(ctx context.Context) (wait time.Duration, err error) {
-	if err := st.enter(); err != nil {
+func (st *Tables) packDue(ctx context.Context) (wait time.Duration, err error) {
+	if err := st.store.Enter(); err != nil {
 		return 0, err
 	}
-	defer st.leave()
-	var largest *seriesStore
+	defer st.store.Leave()
+	var largest *Table
 	var errs []error
 	most := 0
-	for _, s := range st.sortedStores() {
+	for _, s := range st.Sorted() {
 		pack, settleIn, bytes := s.due(time.Now())
 		switch {
-		case st.tables.Load().kinds.get(s.id) == nil && !st.room.isFull():
+		case !st.store.Knows(s.id) && !st.room.isFull():
 			continue // the kinds of its columns are not known yet
 		case pack || settleIn == 0:
 			errs = append(errs, st.packIfDue(ctx, s))
 		case bytes > most:
 			largest, most = s, bytes
 		}
-		if errs = append(errs, st.dropWindows(ctx, s)); settleIn >= 0 {
+		if errs = append(errs, st.DropWindows(ctx, s)); settleIn >= 0 {
 			wait = shortPause
 		}
 	}
 	if largest != nil && st.room.isHalfFull() {
-		errs = append(errs, st.pack(ctx, largest, false))
+		errs = append(errs, st.Pack(ctx, largest, false))
 	}
 	return wait, errors.Join(errs...)
 }
 
 // due says whether to pack the head, and in what time to settle the table; negative: it is settled.
-func (s *seriesStore) due(now time.Time) (pack bool, settleIn time.Duration, headBytes int) {
+func (s *Table) due(now time.Time) (pack bool, settleIn time.Duration, headBytes int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.head != nil {
@@ -117,7 +117,7 @@ func (s *seriesStore) due(now time.Time) (pack bool, settleIn time.Duration, hea
 }
 
 // withTurn calls f as the only one who changes a table's chunks. A table that was dropped is no error.
-func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *packer) error) (err error) {
+func (st *Tables) withTurn(ctx context.Context, s *Table, f func(p *packer) error) (err error) {
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -127,7 +127,7 @@ func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *
 	p := packers.Get().(*packer)
 	def := *s.def.Load()
 	def.Extended = st.allowFormat4.Load()
-	p.owner, p.ctx, p.s, p.def, p.batch = st, ctx, s, &def, st.db.NewBatch()
+	p.owner, p.ctx, p.s, p.def, p.batch = st, ctx, s, &def, st.store.DB().NewBatch()
 	defer p.release()
 	defer budget.Recover(&err, "packing a series table")
 	switch err = f(p); {
@@ -136,21 +136,21 @@ func (st *seriesTables) withTurn(ctx context.Context, s *seriesStore, f func(p *
 	case errors.Is(err, storeapi.ErrClosed) || errors.Is(err, storeapi.ErrDiskFull) || errors.Is(err, ctx.Err()):
 		return err
 	}
-	return st.readError(fmt.Sprintf("pack storage id %d", s.id), err)
+	return st.store.ReadError(fmt.Sprintf("pack storage id %d", s.id), err)
 }
 
-// pack writes all rows of a table's head as chunks. With settle, no small chunk is left either, but for what is written
+// Pack writes all rows of a table's head as chunks. With settle, no small chunk is left either, but for what is written
 // meanwhile.
-func (st *seriesTables) pack(ctx context.Context, s *seriesStore, settle bool) error {
-	if err := st.space.admit(); err != nil {
+func (st *Tables) Pack(ctx context.Context, s *Table, settle bool) error {
+	if err := st.store.AdmitSpace(); err != nil {
 		return err
 	}
 	return st.withTurn(ctx, s, func(p *packer) error { return p.packAll(settle) })
 }
 
 // packIfDue looks again once it has the turn: whoever held it may have done the work.
-func (st *seriesTables) packIfDue(ctx context.Context, s *seriesStore) error {
-	if err := st.space.admit(); err != nil {
+func (st *Tables) packIfDue(ctx context.Context, s *Table) error {
+	if err := st.store.AdmitSpace(); err != nil {
 		return err
 	}
 	return st.withTurn(ctx, s, func(p *packer) error {
@@ -161,13 +161,13 @@ func (st *seriesTables) packIfDue(ctx context.Context, s *seriesStore) error {
 	})
 }
 
-// dropWindows deletes the windows before a table's cut-off. Pebble then removes their files without reading them.
-func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
+// DropWindows deletes the windows before a table's cut-off. Pebble then removes their files without reading them.
+func (st *Tables) DropWindows(ctx context.Context, s *Table) error {
 	if s.def.Load().Cutoff == s.dropped.Load() {
 		return nil
 	}
 	return st.withTurn(ctx, s, func(p *packer) error {
-		for _, span := range areasBefore(s.id, p.def, p.def.Cutoff) {
+		for _, span := range AreasBefore(s.id, p.def, p.def.Cutoff) {
 			if err := p.dropSpan(span); err != nil {
 				return err
 			}
@@ -182,7 +182,7 @@ func (st *seriesTables) dropWindows(ctx context.Context, s *seriesStore) error {
 
 func (p *packer) dropSpan(span pebble.KeyRange) error {
 	st, ctx := p.owner, p.ctx
-	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	it, err := lend.Iter(st.store.DB().NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
 	if err != nil {
 		return err
 	}
@@ -193,39 +193,39 @@ func (p *packer) dropSpan(span pebble.KeyRange) error {
 	_ = p.batch.DeleteRange(span.Start, span.End, nil) // batches that are not indexed take anything
 	if err = p.commit(nil); err == nil {
 		st.drops.Add(1)
-		st.jobs.Go(func() { _ = st.freeSpan(ctx, span.Start, span.End) }) // a courtesy: compactions free it too
+		st.options.Jobs.Go(func() { _ = st.store.FreeSpan(ctx, span.Start, span.End) }) // a courtesy: compactions free it too
 	}
 	return err
 }
 
-// bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
-func (st *seriesTables) bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
+// Bounds returns the bounds of a token range, which doesn't wrap, in each area of a series table that has keys.
+func (st *Tables) Bounds(id row.StorageID, r vnodes.Range) (spans []pebble.KeyRange, err error) {
 	_, upper := keys.TableSpan(id)
-	it, err := lend.Iter(st.db.NewIter(&pebble.IterOptions{LowerBound: appendArea(nil, id, areaHeaders), UpperBound: upper}))
+	it, err := lend.Iter(st.store.DB().NewIter(&pebble.IterOptions{LowerBound: AppendArea(nil, id, AreaHeaders), UpperBound: upper}))
 	if err != nil {
 		return nil, err
 	}
-	add := func(a area) {
-		lower, upper := areaBounds(id, a, r)
+	add := func(a Area) {
+		lower, upper := AreaBounds(id, a, r)
 		spans = append(spans, pebble.KeyRange{Start: lower, End: upper})
 	}
-	add(areaHeaders)
-	for a := areaSmall; it.SeekGE(appendArea(nil, id, a)); a++ {
-		a = areaOf(it.Key())
+	add(AreaHeaders)
+	for a := AreaSmall; it.SeekGE(AppendArea(nil, id, a)); a++ {
+		a = AreaOf(it.Key())
 		add(a)
 	}
 	return spans, it.Close()
 }
 
-// deleteRange is DeleteRange of a series table. The head is packed first: its entries are not in token order.
-func (st *seriesTables) deleteRange(s *seriesStore, r vnodes.Range) error {
+// DeleteRange is DeleteRange of a series table. The head is packed first: its entries are not in token order.
+func (st *Tables) DeleteRange(s *Table, r vnodes.Range) error {
 	return st.withTurn(context.Background(), s, func(p *packer) error {
 		if err := p.packAll(false); err != nil {
 			return err
 		}
-		b := st.db.NewBatch()
+		b := st.store.DB().NewBatch()
 		for _, part := range keys.Unwrap(r) {
-			spans, err := st.bounds(s.id, part)
+			spans, err := st.Bounds(s.id, part)
 			if err != nil {
 				return errors.Join(err, b.Close())
 			}
@@ -233,29 +233,29 @@ func (st *seriesTables) deleteRange(s *seriesStore, r vnodes.Range) error {
 				_ = b.DeleteRange(span.Start, span.End, nil)
 			}
 		}
-		return st.rewrite(b)
+		return st.store.Rewrite(b)
 	})
 }
 
-// size is Size of a series table, for a range that doesn't wrap. The head is not counted.
-func (st *seriesTables) size(id row.StorageID, r vnodes.Range) (total uint64, err error) {
-	spans, err := st.bounds(id, r)
-	if r == allTokens { // one look at each file
+// Size is Size of a series table, for a range that doesn't wrap. The head is not counted.
+func (st *Tables) Size(id row.StorageID, r vnodes.Range) (total uint64, err error) {
+	spans, err := st.Bounds(id, r)
+	if r == everyToken { // one look at each file
 		_, upper := keys.TableSpan(id)
-		spans = []pebble.KeyRange{{Start: appendArea(nil, id, areaHeaders), End: upper}}
+		spans = []pebble.KeyRange{{Start: AppendArea(nil, id, AreaHeaders), End: upper}}
 	}
 	for i := 0; i < len(spans) && err == nil; i++ {
 		var n uint64
-		n, err = st.db.EstimateDiskUsage(spans[i].Start, spans[i].End)
+		n, err = st.store.DB().EstimateDiskUsage(spans[i].Start, spans[i].End)
 		total += n
 	}
 	return total, err
 }
 
-// touchChunk writes a chunk or a head entry again as it is, if it is still there.
-func (st *seriesTables) touchChunk(s *seriesStore, key []byte) error {
+// TouchChunk writes a chunk or a head entry again as it is, if it is still there.
+func (st *Tables) TouchChunk(s *Table, key []byte) error {
 	return st.withTurn(context.Background(), s, func(p *packer) error {
-		value, closer, err := lend.Value(st.db.Get(key))
+		value, closer, err := lend.Value(st.store.DB().Get(key))
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"math"
@@ -16,9 +16,9 @@ import (
 const wideRows = 4 // of a series
 
 var (
-	wideSeries = sizes.Vary("storage.wideSeries", 1024, 2)
+	wideSeries = sizes.Vary("seriesstore.wideSeries", 1024, 2)
 	// maxWidePacks bounds the packs of one turn through the tokens, and so the small chunks of a series.
-	maxWidePacks = sizes.Vary("storage.maxWidePacks", 256, 1)
+	maxWidePacks = sizes.Vary("seriesstore.maxWidePacks", 256, 1)
 )
 
 func isWide(h *series.Head) bool {

@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"bytes"
@@ -27,20 +27,20 @@ import (
 // packCommit is hit before each batch of the packer; an error ends the pack there.
 var packCommit = fault.New("storage/pack-commit")
 
-// seriesStore.passes is at least unknownPasses while there may be small chunks of an earlier process. It begins at
+// Table.passes is at least unknownPasses while there may be small chunks of an earlier process. It begins at
 // random, so that it doesn't repeat their numbers.
 const unknownPasses = 1 << 62
 
 var (
 	// maxChunkBytes of rows end a chunk before it has series.FullRows.
-	maxChunkBytes = sizes.Vary("storage.maxChunkBytes", 1<<20, 256)
+	maxChunkBytes = sizes.Vary("seriesstore.maxChunkBytes", 1<<20, 256)
 	// maxSmallChunks of one series are merged with its next rows: a read opens them all.
-	maxSmallChunks = sizes.Vary("storage.maxSmallChunks", 6, 1)
+	maxSmallChunks = sizes.Vary("seriesstore.maxSmallChunks", 6, 1)
 	// A series with fewer rows and bytes in the head gets a small chunk without a look at its others, while it cannot
 	// have too many. So the first passes over many series don't read what the earlier ones wrote.
 	blindRows, blindBytes = series.FullRows / maxSmallChunks, maxChunkBytes / 4 / maxSmallChunks
 	// packBytes of chunks are written as one batch, unless one series has more.
-	packBytes = sizes.Vary("storage.packBytes", 256<<10, 64)
+	packBytes = sizes.Vary("seriesstore.packBytes", 256<<10, 64)
 )
 
 // packer turns rows into chunks, for the holder of a table's turn.
@@ -49,9 +49,9 @@ var (
 // are merged, so a row is rewritten a logarithmic number of times. When it has enough rows for a full chunk, all are
 // merged into its full chunks. That rewrites the chunks that they overlap, and a short chunk next to them.
 type packer struct {
-	owner *seriesTables
+	owner *Tables
 	ctx   context.Context
-	s     *seriesStore
+	s     *Table
 	def   *series.Definition
 	batch *pebble.Batch
 	steps sched.Steps
@@ -61,7 +61,7 @@ type packer struct {
 	smalls     lend.Iterator // only moves forward
 	fulls      lend.Iterator // ends with each batch; nil: not open
 	settle     bool
-	wide       bool // see serieswide.go
+	wide       bool // see wide.go
 	tookSmalls bool
 
 	packScratch
@@ -153,17 +153,15 @@ func (p *packer) packFrozen(settle bool) (err error) {
 	}
 	var settled *vnodes.Range
 	if settle {
-		settled = &allTokens
+		settled = &everyToken
 	}
 	if err := p.pass(view, settled); err != nil {
 		return err
 	}
 	if some {
-		_ = p.batch.DeleteRange(appendLogKey(nil, s.id, 0), appendLogKey(nil, s.id, end), nil)
+		_ = p.batch.DeleteRange(AppendLogKey(nil, s.id, 0), AppendLogKey(nil, s.id, end), nil)
 	}
-	if t := p.owner.tables.Load().kinds.get(s.id); t != nil {
-		defer t.zones.Touch() // other chunks have other write times to lose
-	}
+	defer p.owner.store.Packed(s.id)
 	err = p.commit(func() {
 		if some {
 			p.owner.releaseHead(&s.frozen)
@@ -179,12 +177,12 @@ func (p *packer) packFrozen(settle bool) (err error) {
 // pass packs the series of a head. If some tokens are to be settled, which must include the head's, it leaves them no
 // small chunks. The caller commits its last batch.
 func (p *packer) pass(view series.HeadView, settled *vnodes.Range) (err error) {
-	lower, upper := appendArea(nil, p.s.id, areaSmall), appendArea(nil, p.s.id, areaSmall+1)
-	whole := settled == nil || *settled == allTokens
+	lower, upper := AppendArea(nil, p.s.id, AreaSmall), AppendArea(nil, p.s.id, AreaSmall+1)
+	whole := settled == nil || *settled == everyToken
 	if !whole {
-		lower, upper = areaBounds(p.s.id, areaSmall, *settled)
+		lower, upper = AreaBounds(p.s.id, AreaSmall, *settled)
 	}
-	if p.smalls, err = lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})); err != nil {
+	if p.smalls, err = lend.Iter(p.owner.store.DB().NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.smalls.Close(), p.closeFulls()) }()
@@ -214,7 +212,7 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 		var head series.HeadRows
 		ok := false
 		if p.settle && p.smalls.Valid() {
-			if name, p.room, ok = parseName(p.room, p.smalls.Key()); !ok {
+			if name, p.room, ok = ParseName(p.room, p.smalls.Key()); !ok {
 				return keys.UnknownMarker(p.smalls.Key())
 			}
 		}
@@ -223,7 +221,7 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 		} else if !ok {
 			return p.smalls.Error()
 		}
-		p.checkpoint(pieceSteps)
+		p.checkpoint(PieceSteps)
 		if err = p.packSeries(name, head); err == nil && p.batch.Len() >= packBytes {
 			if err = errors.Join(p.closeFulls(), p.commit(nil)); err == nil {
 				p.owner.room.packedUpTo(name.Token)
@@ -236,8 +234,8 @@ func (p *packer) packEach(view series.HeadView) (err error) {
 
 func (p *packer) openFulls() (err error) {
 	if id := p.s.id; p.fulls == nil {
-		p.fulls, err = lend.Iter(p.owner.db.NewIter(&pebble.IterOptions{
-			LowerBound: appendArea(nil, id, firstPeriod), UpperBound: appendArea(nil, id, lastWindow+1),
+		p.fulls, err = lend.Iter(p.owner.store.DB().NewIter(&pebble.IterOptions{
+			LowerBound: AppendArea(nil, id, FirstPeriod), UpperBound: AppendArea(nil, id, lastWindow+1),
 		}))
 
 	}
@@ -254,34 +252,18 @@ func (p *packer) closeFulls() (err error) {
 // commit makes the batch visible, and calls then while no reader can look.
 func (p *packer) commit(then func()) error {
 	st := p.owner
-	if st.closing.Load() {
+	if st.options.Closing.Load() {
 		return storeapi.ErrClosed
 	}
 	if err := errors.Join(p.ctx.Err(), packCommit.Hit()); err != nil {
 		return err
 	}
 	st.setUrgency()
-	st.space.wrote(p.batch.Len())
-	st.pace.await(p.batch.Len())
-	stripe := &st.hot.stripes[0] // any: a drop takes all
-	stripe.RLock()
-	defer stripe.RUnlock()
-	if tables := st.tables.Load(); tables.kinds.get(p.s.id) == nil && p.s.id <= tables.highest {
-		return storeapi.ErrDropped
-	}
-	p.s.mu.Lock()
-	defer p.s.mu.Unlock()
-	size := p.batch.Len()
-	if err := st.verdict(st.db.Apply(p.batch, pebble.NoSync)); err != nil {
-		return err
-	}
-	if t := st.tables.Load().kinds.get(p.s.id); t != nil {
-		t.unflushed.written.Add(uint64(size))
-	}
-	if p.batch.Reset(); then != nil {
-		then()
-	}
-	return nil
+	return st.store.Commit(p.s.id, p.batch, &p.s.mu, func() {
+		if p.batch.Reset(); then != nil {
+			then()
+		}
+	})
 }
 
 // findSmalls reads the small chunks of the series under prefix, and leaves the iterator behind them.
@@ -314,7 +296,7 @@ func (p *packer) smallKey(number uint64) []byte {
 
 func (p *packer) packSeries(name series.Name, head series.HeadRows) error {
 	p.escaped = append(appendName(p.escaped[:0], name), markerValue)
-	p.prefix = append(appendArea(p.prefix[:0], p.s.id, areaSmall), p.escaped...)
+	p.prefix = append(AppendArea(p.prefix[:0], p.s.id, AreaSmall), p.escaped...)
 	kept := p.def.Kept()
 	p.rows, p.arena = head.AppendTo(p.rows[:0], p.def, kept), p.arena[:0]
 	few := p.wide && len(p.rows) <= wideRows || p.s.passes <= uint64(maxSmallChunks) && len(p.rows) < blindRows
@@ -417,7 +399,7 @@ func (p *packer) mergeIntoFulls(rows []row.Entry) error {
 		} else if err = p.fulls.Error(); err == nil {
 			p.loose = append(p.loose, some...)
 		}
-		if err == nil && len(p.loose) > 0 && (len(rows) == 0 || p.windowOf(rows[0]).period() != a.period()) {
+		if err == nil && len(p.loose) > 0 && (len(rows) == 0 || p.windowOf(rows[0]).Period() != a.Period()) {
 			err, p.loose = p.mergeIntoPeriod(p.loose), p.loose[:0]
 		}
 		if err != nil {
@@ -427,19 +409,19 @@ func (p *packer) mergeIntoFulls(rows []row.Entry) error {
 	return nil
 }
 
-func (p *packer) windowOf(e row.Entry) area { return windowAt(p.def, p.def.TimeAt(e.Clustering)) }
+func (p *packer) windowOf(e row.Entry) Area { return WindowAt(p.def, p.def.TimeAt(e.Clustering)) }
 
 // firstWindowOf returns the window of the first of some ascending rows, and the rows in it.
-func (p *packer) firstWindowOf(rows []row.Entry) (area, []row.Entry) {
+func (p *packer) firstWindowOf(rows []row.Entry) (Area, []row.Entry) {
 	a := p.windowOf(rows[0])
 	return a, rows[:upTo(rows, func(clustering []byte) bool { return p.windowOf(row.Entry{Clustering: clustering}) == a })]
 }
 
 // enter sets prefix to that of the series in an area.
-func (p *packer) enter(a area) { p.prefix = append(appendArea(p.prefix[:0], p.s.id, a), p.escaped...) }
+func (p *packer) enter(a Area) { p.prefix = append(AppendArea(p.prefix[:0], p.s.id, a), p.escaped...) }
 
 // seekIn enters an area, and goes to the series' first chunk there. It reports false if there is none.
-func (p *packer) seekIn(a area) bool {
+func (p *packer) seekIn(a Area) bool {
 	p.enter(a)
 	return p.fulls.SeekGE(p.prefix) && bytes.HasPrefix(p.fulls.Key(), p.prefix)
 }
@@ -507,7 +489,7 @@ func isShort(c *series.Chunk) bool { return c.Rows < series.FullRows && c.RowByt
 // putFulls writes rows of the area under prefix as chunks. The short one is the last, or the first: where newer rows go.
 func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
 	if p.def.Extended {
-		if err := p.owner.raiseFormat(longFormat); err != nil {
+		if err := p.owner.store.RequireFormat4(); err != nil {
 			return err
 		}
 	}
@@ -532,3 +514,6 @@ func (p *packer) putFulls(rows []row.Entry, shortFirst bool) (err error) {
 	}
 	return nil
 }
+
+// PieceSteps is what a series or a chunk counts in sched.Steps.
+const PieceSteps = 8

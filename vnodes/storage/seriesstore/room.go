@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"math"
@@ -46,8 +46,8 @@ func (r *headRoom) packedUpTo(token vnodes.Token) {
 	r.withheld.Store(int64(left * float64(r.limit/4)))
 }
 
-// awaitHeadRoom waits until a write may add to the heads. It fails if the packer does.
-func (st *seriesTables) awaitHeadRoom() error {
+// AwaitHeadRoom waits until a write may add to the heads. It fails if the packer does.
+func (st *Tables) AwaitHeadRoom() error {
 	for waited := false; ; waited = true {
 		change := st.room.next.Load()
 		if !st.room.isFull() {
@@ -56,7 +56,7 @@ func (st *seriesTables) awaitHeadRoom() error {
 		if !waited {
 			st.waits.Add(1)
 		}
-		st.wake()
+		st.Wake()
 		if <-change.done; change.err != nil {
 			return change.err
 		}

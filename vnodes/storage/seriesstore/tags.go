@@ -1,4 +1,4 @@
-package storage
+package seriesstore
 
 import (
 	"hash/maphash"
@@ -18,10 +18,10 @@ import (
 // about what the keys would have cost it.
 
 var (
-	hashedBlockBits = sizes.Vary("storage.hashedBlockBits", 10, 0)
-	hashedBlock     = 1 << hashedBlockBits                      // names
-	maxHashedTags   = sizes.Vary("storage.maxHashedTags", 8, 1) // of one list; another one replaces the oldest
-	maxWanted       = sizes.Vary("storage.maxWanted", 64, 1)    // values of one term
+	hashedBlockBits = sizes.Vary("seriesstore.hashedBlockBits", 10, 0)
+	hashedBlock     = 1 << hashedBlockBits                          // names
+	maxHashedTags   = sizes.Vary("seriesstore.maxHashedTags", 8, 1) // of one list; another one replaces the oldest
+	maxWanted       = sizes.Vary("seriesstore.maxWanted", 64, 1)    // values of one term
 )
 
 var tagSeed = maphash.MakeSeed()

@@ -1,0 +1,166 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
+	"github.com/nodedb/nodedb/vnodes/storeapi"
+)
+
+// seriesTables connects series tables (package seriesstore) with the engine's writes, reads and seals.
+type seriesTables struct {
+	part
+	seriesstore.Tables
+	seals *seals
+}
+
+func (st *seriesTables) init(e *Engine, headBytes int64) {
+	st.engineCore, st.seals = &e.engineCore, &e.seals
+	st.Init(seriesstore.Options{Store: seriesHost{partStore{e}}, Jobs: e.jobs, Logger: e.logger, Closing: &e.closing, HeadBytes: headBytes})
+}
+
+// load finds the series tables, and reads their logs into their heads. A scrub leaves the logs alone: they may be
+// what is damaged.
+func (st *seriesTables) load(o *Options) (err error) {
+	scan := st.scanSpace(keys.SpaceEngine, seriesstore.DefinitionPrefix, "", func(name string, value []byte) bool {
+		err = st.Restore(name, value)
+		return err == nil
+	})
+	if err = errors.Join(scan, err); err != nil || o.scrubbing {
+		return err
+	}
+	return st.Replay()
+}
+
+// DefineSeries says which storage ids are series tables. Call it before ChangeTables names a new one, and whenever a
+// definition changes. The store remembers a series table until it is dropped, so a copy of the store can be read without
+// this call. From the first series table on, older releases refuse the store.
+func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) (err error) {
+	if len(tables) == 0 {
+		return nil
+	}
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	var added [][]byte // the copy needs no later cut-off, because each start defines that again
+	defer func() { err = errors.Join(err, e.copied.update(added)) }()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.raiseFormat(seriesFormat); err != nil {
+		return err
+	}
+	defer e.series.Wake()
+	for _, id := range slices.Sorted(maps.Keys(tables)) {
+		if !e.series.Has(id) {
+			added = append(added, seriesstore.DefinitionKey(id))
+		}
+		if err := e.series.define(id, tables[id]); err != nil {
+			return fmt.Errorf("storage: define the series table with storage id %d: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// define is called with Engine.mu held.
+func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
+	t := st.tables.Load().kinds.get(id)
+	if !st.Has(id) && (t != nil || d.Window <= 0) {
+		return errors.New("it is an ordinary table, or has no window")
+	}
+	return st.Define(id, d, func(s *seriesstore.Table) (end func()) {
+		if t == nil {
+			t = &table{id: id, series: s} // at a start: only its seal has to go
+		}
+		return st.seals.beginReplacing(t, allTokens)
+	})
+}
+
+var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
+
+// IsSeries reports whether a storage id is stored as a series table.
+func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.Has(id) }
+
+// AllowSeriesFormat4 lets the store write long chunks, and chunks of version 2. From the first on, earlier releases refuse it.
+func (e *Engine) AllowSeriesFormat4() { e.series.AllowFormat4() }
+
+// absent returns the series tables that were dropped and are not forgotten yet.
+func (st *seriesTables) absent() (ids []row.StorageID) {
+	tables := st.tables.Load()
+	for id := range st.All() {
+		if tables.kinds.get(id) == nil && id <= tables.highest {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// tokenIn is the token of the partition that a key of a table belongs to.
+func (t *table) tokenIn(key []byte) vnodes.Token {
+	if t.series != nil {
+		name, _, _ := seriesstore.ParseName(nil, key)
+		return name.Token
+	}
+	token, _, _ := keys.Parse(nil, key)
+	return token
+}
+
+// appendHeaderPrefix appends what stands before the marker in the key of a partition's header.
+func (t *table) appendHeaderPrefix(dst []byte, token vnodes.Token, key []byte) []byte {
+	if t.series != nil {
+		return seriesstore.AppendSeriesPrefix(dst, t.id, seriesstore.AreaHeaders, series.Name{Token: token, Key: key})
+	}
+	return keys.AppendPrefix(dst, t.id, token, key)
+}
+
+// seriesHost implements seriesstore.Store.
+type seriesHost struct{ partStore }
+
+func (s seriesHost) Verdict(err error) error     { return s.e.verdict(err) }
+func (s seriesHost) AdmitSpace() error           { return s.e.space.admit() }
+func (s seriesHost) RequireFormat4() error       { return s.e.raiseFormat(longFormat) }
+func (s seriesHost) Knows(id row.StorageID) bool { return s.e.tables.Load().kinds.get(id) != nil }
+
+func (s seriesHost) FreeSpan(ctx context.Context, lower, upper []byte) error {
+	return s.e.dropper.freeSpan(ctx, lower, upper)
+}
+
+func (s seriesHost) Packed(id row.StorageID) {
+	if t := s.e.tables.Load().kinds.get(id); t != nil {
+		t.zones.Touch() // other chunks have other write times to lose
+	}
+}
+
+func (s seriesHost) Commit(id row.StorageID, b *pebble.Batch, mu sync.Locker, then func()) error {
+	e, size := s.e, b.Len()
+	e.space.wrote(size)
+	e.pace.await(size)
+	stripe := &e.hot.stripes[0] // any: a drop takes all
+	stripe.RLock()
+	defer stripe.RUnlock()
+	if tables := e.tables.Load(); tables.kinds.get(id) == nil && id <= tables.highest {
+		return storeapi.ErrDropped
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if err := e.verdict(e.db.Apply(b, pebble.NoSync)); err != nil {
+		return err
+	}
+	if t := e.tables.Load().kinds.get(id); t != nil {
+		t.unflushed.written.Add(uint64(size))
+	}
+	then()
+	return nil
+}
