@@ -332,7 +332,8 @@ func TestStoreThatLacksABlobFileIsRefused(t *testing.T) {
 	writeBlobs(t, e, 20)
 	number := allBlobs(must(e.files()))[0]
 	check(t, errors.Join(e.Close(), fs.Remove(e.blobPath(number))))
-	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, storeapi.ErrCorrupt) || !strings.Contains(err.Error(), storefile.BlobName(number)) {
+	if _, err := Open(Options{FS: fs, Dir: "data"}); !errors.Is(err, storeapi.ErrCorrupt) ||
+		!strings.Contains(err.Error(), storefile.BlobName(number)) {
 		t.Error(err)
 	}
 }

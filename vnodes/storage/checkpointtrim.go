@@ -75,7 +75,8 @@ func sstableName(number uint64) string { return fmt.Sprintf("%06d.sst", number) 
 // The ranges ascend, and don't touch.
 func wantedKeys(tables []row.StorageID) []pebble.KeyRange {
 	ranges := []pebble.KeyRange{
-		entriesWith(keys.SpaceEngine, headersPrefix), entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix), entriesWith(keys.SpaceSystem, lostPrefix),
+		entriesWith(keys.SpaceEngine, headersPrefix), entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix),
+		entriesWith(keys.SpaceSystem, lostPrefix),
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(tables))) {
 		lower, upper := keys.TableSpan(id)

@@ -293,7 +293,8 @@ func (c *compression) touch(span pebble.KeyRange) error {
 		return err
 	}
 	if it.First() {
-		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil && t.series != nil && seriesstore.AreaOf(it.Key()) != seriesstore.AreaHeaders {
+		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil &&
+			t.series != nil && seriesstore.AreaOf(it.Key()) != seriesstore.AreaHeaders {
 			return errors.Join(c.series.TouchChunk(t.series, it.Key()), it.Close())
 		} else if t != nil {
 			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.

@@ -162,7 +162,8 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 			m := &parts[i]
 			value := m.Append(nil)
 			hash := sha256.Sum224(value)
-			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)), Value: value}
+			name := append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)
+			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(name), Value: value}
 		}
 		in.store.ApplySystem(pairs, func(err error) { done <- err })
 		if err := <-done; err != nil {

@@ -146,7 +146,8 @@ func missingEntries(e *Engine) (missing []string, err error) {
 				continue
 			}
 			key := append(x.appendTerm(nil, cell.Value), keys.MarkerRow)
-			key = append(append(key, keys.AppendPrefix(nil, testTable, tokenOf([]byte(f.key)), []byte(f.key))[keys.StorageBytes:]...), f.clustering...)
+			key = append(key, keys.AppendPrefix(nil, testTable, tokenOf([]byte(f.key)), []byte(f.key))[keys.StorageBytes:]...)
+			key = append(key, f.clustering...)
 			_, closer, got := e.db.Get(key)
 			if errors.Is(got, pebble.ErrNotFound) {
 				missing = append(missing, f.key+"/"+f.clustering)

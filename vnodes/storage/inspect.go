@@ -94,8 +94,8 @@ func inspect(o *Options, p *pebble.Options) (_ witness.Values, err error) {
 // followsFirstMarker reports whether a file proves that the directory has had a durable manifest marker.
 func followsFirstMarker(name string) bool {
 	_, logOrManifest := witness.SubjectOf(name)
-	return logOrManifest && name != storefile.ManifestName(1) || storefile.IsData(name) || name == witness.FileName || name == sealKeeperFile ||
-		strings.HasPrefix(name, "marker.") || strings.HasPrefix(name, "OPTIONS-")
+	return logOrManifest && name != storefile.ManifestName(1) || storefile.IsData(name) || name == witness.FileName ||
+		name == sealKeeperFile || strings.HasPrefix(name, "marker.") || strings.HasPrefix(name, "OPTIONS-")
 }
 
 // begin prepares a directory that is new, or whose first start crashed before it could store anything.

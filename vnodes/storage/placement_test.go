@@ -168,7 +168,8 @@ func TestOldWindowsMove(t *testing.T) {
 					at, found := seriesstore.WindowAt(&d, window*d.Window), false
 					for i := range files {
 						f := &files[i]
-						if keys.TableOf(f.Smallest.UserKey) != seriesTable || at < seriesstore.AreaOf(f.Smallest.UserKey) || at > seriesstore.AreaOf(f.Largest.UserKey) {
+						if keys.TableOf(f.Smallest.UserKey) != seriesTable ||
+							at < seriesstore.AreaOf(f.Smallest.UserKey) || at > seriesstore.AreaOf(f.Largest.UserKey) {
 							continue
 						}
 						path := e.placement.realPath(e.pathOf(f))

@@ -304,7 +304,8 @@ func TestSeriesTableIsStreamed(t *testing.T) {
 		t.Error("the target has other rows")
 	}
 	want := []Span{{seriesTable, vnodes.MinToken, vnodes.MaxToken}}
-	if got := to.Integrity.spansOf(seriesstore.AppendArea(nil, seriesTable, 1), seriesstore.AppendArea(nil, seriesTable, 2)); !slices.Equal(got, want) {
+	got := to.Integrity.spansOf(seriesstore.AppendArea(nil, seriesTable, 1), seriesstore.AppendArea(nil, seriesTable, 2))
+	if !slices.Equal(got, want) {
 		t.Errorf("damage to a window would be fetched again as %v", got)
 	}
 	check(t, errors.Join(from.Close(), to.Close()))
@@ -327,7 +328,8 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 		t.Errorf("%d points are shown; changed: %q", countPoints(t, e), list)
 	}
 	check(t, e.series.DropWindows(ctx, e.series.All()[seriesTable]))
-	check(t, e.dropper.freeSpan(ctx, seriesstore.AppendArea(nil, seriesTable, seriesstore.FirstWindow), seriesstore.AppendArea(nil, seriesTable, 3)))
+	check(t, e.dropper.freeSpan(ctx, seriesstore.AppendArea(nil, seriesTable, seriesstore.FirstWindow),
+		seriesstore.AppendArea(nil, seriesTable, 3)))
 	if after := e.FileBytes(); after > before/2 {
 		t.Errorf("%d bytes are left of %d", after, before)
 	}

@@ -60,7 +60,8 @@ func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 	id := keys.TableOf(first)
 	from, _, okFirst := seriesstore.ParseName(nil, first)
 	to, _, okLast := seriesstore.ParseName(nil, last)
-	if !st.Has(id) || keys.TableOf(last) != id || !okFirst || !okLast || seriesstore.AreaOf(first) != seriesstore.AreaOf(last) || from.Token == vnodes.MinToken {
+	if !st.Has(id) || keys.TableOf(last) != id || !okFirst || !okLast ||
+		seriesstore.AreaOf(first) != seriesstore.AreaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
 	if st.enter() != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
-	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -239,7 +238,7 @@ func TestStatisticsOfPartitionsAndReads(t *testing.T) {
 	}
 	readAll(t, z.Engine, storeapi.ReadSpec{Storage: testTable, Range: everything, Now: testNow}) // as repair reads
 	s := z.Statistics.Of(testTable, testNow*1e6)
-	if len(s.Largest) != zones.MaxRanked || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
+	if len(s.Largest) != 10 || s.Largest[0].Token != 29 || s.Largest[9].Token != 20 ||
 		s.MaxPartitionBytes() < 2945 ||
 		!reflect.DeepEqual(s.MostTombstones, []storeapi.RankedPartition{{Token: 7, Key: []byte(uint32Key(7)), Value: 5}}) {
 		t.Errorf("got %+v", s)

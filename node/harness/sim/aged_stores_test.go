@@ -307,7 +307,7 @@ func (a *agedCluster) writeToOneReplica() {
 	}
 }
 
-// locate returns a row of the model, which may have no writes yet. vnodes/storage/key.go describes the keys.
+// locate returns a row of the model, which may have no writes yet. vnodes/storage/keys/keys.go describes the keys.
 func (a *agedCluster) locate(t agedTable, p, c int) agedRow {
 	r, ok := a.rows[agedRowID{t.name, p, c}]
 	if ok {

@@ -18,9 +18,9 @@ import (
 //	| storage u32 | area i64 | name, escaped | 0x00 0x01 | marker u8 | suffix |        name: | token i64 | partition key |
 //
 //	area         name  marker  suffix               value
-//	areaLog      none  4       sequence u64         a head entry: series.Batch.AppendEntry
-//	areaHeaders  yes   1       none                 the partition's header, as merge operands
-//	areaSmall    yes   4       number u64           a small chunk: series.Encoder.AppendSmall
+//	AreaLog      none  4       sequence u64         a head entry: series.Batch.AppendEntry
+//	AreaHeaders  yes   1       none                 the partition's header, as merge operands
+//	AreaSmall    yes   4       number u64           a small chunk: series.Encoder.AppendSmall
 //	a period     yes   4       last clustering key  a long chunk: series.Chunk
 //	a window     yes   4       last clustering key  a full chunk: series.Chunk
 //
@@ -29,6 +29,7 @@ import (
 const (
 	markerValue = 0x04
 
+	// FirstWindow and lastWindow bound the windows. The periods, from FirstPeriod on, precede them.
 	FirstWindow Area = -1 << 62
 	lastWindow  Area = 1 << 62
 
@@ -36,6 +37,7 @@ const (
 	periodZero  Area = -3 << 61
 	FirstPeriod      = periodZero + FirstWindow>>periodBits
 
+	// AreaLog and the next two precede all periods.
 	AreaLog     Area = math.MinInt64 + 1
 	AreaHeaders Area = math.MinInt64 + 2
 	AreaSmall   Area = math.MinInt64 + 3

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/series"
 )
 
-// Table is the state of one series table. Its keys are in key.go.
+// Table is the state of one series table. Its keys are in keys.go.
 //
 // A write is one entry in the table's log, and its rows are also added to the head in memory (AddWrite). The packer
 // freezes the head, writes its rows as chunks, and then deletes its entries (pack.go). A read merges the heads,

@@ -128,6 +128,7 @@ func (st *Tables) Show(r *metrics.Registry) {
 //
 //	| version u8 = 1 | flags u8: bit 0 the time descends, bit 1 it is a timeuuid | window i64 | cut-off i64 |
 const (
+	// DefinitionPrefix begins the names of these entries.
 	DefinitionPrefix = "series/"
 	seriesVersion    = 1
 	seriesEntryBytes = 18

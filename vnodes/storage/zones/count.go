@@ -16,8 +16,8 @@ const (
 	// maxExpiryBuckets bounds an Expiries, and a TTL is divided into at least bucketsPerTTL of them.
 	maxExpiryBuckets = 32
 	bucketsPerTTL    = 8
-	// MaxRanked is the length of a ranking, and maxRankedKey that of the longest key that it keeps.
-	MaxRanked    = 10
+	// maxRanked is the length of a ranking, and maxRankedKey that of the longest key that it keeps.
+	maxRanked    = 10
 	maxRankedKey = 256
 )
 
@@ -142,7 +142,7 @@ func (h Expiries) upTo(now int64) (sum int64) {
 type ranking []storeapi.RankedPartition
 
 func (r ranking) admits(value int64) bool {
-	return value > 0 && (len(r) < MaxRanked || value > r[MaxRanked-1].Value)
+	return value > 0 && (len(r) < maxRanked || value > r[maxRanked-1].Value)
 }
 
 // add copies the keys that it keeps.
@@ -155,7 +155,7 @@ func (r *ranking) add(partitions ...storeapi.RankedPartition) {
 			p.Key = nil
 		}
 		p.Key = bytes.Clone(p.Key)
-		*r = append((*r)[:min(len(*r), MaxRanked-1)], p)
+		*r = append((*r)[:min(len(*r), maxRanked-1)], p)
 		slices.SortStableFunc(*r, func(a, b storeapi.RankedPartition) int { return cmp.Compare(b.Value, a.Value) })
 	}
 }

@@ -26,7 +26,8 @@ func TestExpiryHistogramIsBoundedAndNeverEarly(t *testing.T) {
 func TestBytesOfZones(t *testing.T) {
 	z := zone{From: []byte{0, 0, 0, 1}, Garbage: 30}
 	z.Count = Count{
-		storeapi.Census{Rows: 1, Bytes: 2, Waiting: 3, DeadBytes: 4, Due: 5, Newest: 6, NewestDue: 7, Freed: 0}, 8, 9, 10, 11, 12, 13, 14, 15, Expiries{{16, 17}}, 18, 1,
+		storeapi.Census{Rows: 1, Bytes: 2, Waiting: 3, DeadBytes: 4, Due: 5, Newest: 6, NewestDue: 7, Freed: 0},
+		8, 9, 10, 11, 12, 13, 14, 15, Expiries{{16, 17}}, 18, 1,
 		ranking{{Token: 19, Key: []byte("k"), Value: 20}}, nil,
 	}
 	z.Since = changes{true, false, 21, 22, 23, 24, 25, 26, 27, Expiries{{28, 29}}}
