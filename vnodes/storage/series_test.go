@@ -55,8 +55,11 @@ func countPoints(tb testing.TB, e *Engine) int {
 func TestSeriesGoldens(t *testing.T) {
 	d := gauges()
 	d.Desc = true
-	e := openSeriesTest(t, disk.Crashable(), d, 0)
+	// openSeriesTest would allow format 4 from the start.
+	e := must(Open(Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { t.Errorf("fatal: %v", err) }}))
 	defer func() { check(t, e.Close()) }()
+	check(t, e.DefineSeries(map[row.StorageID]series.Definition{seriesTable: d}))
+	check(t, e.SetTables(map[row.StorageID]TableKind{seriesTable: OnDisk}, 10))
 	write := func(times ...int64) {
 		for _, time := range times {
 			apply(t, e, insert(seriesTable, "k\x00", string(d.AppendTime(nil, time)), 9, "12345678"))
