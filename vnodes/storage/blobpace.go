@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
@@ -26,8 +27,8 @@ func (bs *blobs) awaitFlush() {
 	}
 	bs.pace.slept.Add(1)
 	defer bs.flushing.hurry()()
-	bs.braking.lock()
-	defer bs.braking.unlock()
+	bs.braking.Lock()
+	defer bs.braking.Unlock()
 	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
 		time.Sleep(time.Millisecond)
 	}
@@ -41,7 +42,7 @@ func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
 			return err
 		}
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	if !bs.holdsChunks(id) {
 		return bs.compactor.compact(ctx, lower, upper)
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -48,7 +50,7 @@ func laterCell(i int) row.Mutation {
 }
 
 func onlyKey(m *row.Mutation) []byte {
-	return append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow)
+	return append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), keys.MarkerRow)
 }
 
 // flushEach writes rows with Pebble's Set or Merge, so that no background job decides which of them reach a blob file.
@@ -65,7 +67,7 @@ func interleave(t *testing.T, e *Engine, files, rowsEach int) {
 	for i := range files {
 		flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, kilobyteRow)
 	}
-	lower, upper := tableSpan(testTable)
+	lower, upper := keys.TableSpan(testTable)
 	check(t, e.db.Compact(t.Context(), lower, upper, false))
 	if n := len(allBlobs(must(e.files()))); n < files {
 		t.Fatalf("%d blob files, want %d", n, files)
@@ -87,10 +89,10 @@ type countedReads struct {
 
 func (c *readCounts) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	f, err := c.FS.Open(name, options...)
-	if err != nil || !isDataFile(name) {
+	if err != nil || !storefile.IsData(name) {
 		return f, err
 	}
-	counted := &countedReads{File: f, counts: c, isBlob: strings.HasSuffix(name, blobSuffix)}
+	counted := &countedReads{File: f, counts: c, isBlob: strings.HasSuffix(name, storefile.BlobSuffix)}
 	if counted.isBlob {
 		c.openBlobs.Add(1)
 	}
@@ -159,7 +161,7 @@ func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 		for i := range files {
 			flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, of)
 		}
-		lower, upper := tableSpan(testTable)
+		lower, upper := keys.TableSpan(testTable)
 		e.blobs.rewriter.want(pebble.KeyRange{Start: lower, End: upper})
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
 		reads, left := e.direct.Blobs.Reads(), len(allBlobs(must(e.files())))

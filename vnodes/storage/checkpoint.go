@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -43,8 +45,8 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if err := e.space.admitFreeing(eighthsToCompact); err != nil {
 		return err
 	}
-	if s := e.series.all()[id]; s != nil {
-		if err := errors.Join(e.series.pack(ctx, s, true), e.series.dropWindows(ctx, s)); err != nil {
+	if s := e.series.All()[id]; s != nil {
+		if err := errors.Join(e.series.Pack(ctx, s, true), e.series.DropWindows(ctx, s)); err != nil {
 			return err
 		}
 	}
@@ -57,7 +59,7 @@ func (e *Engine) CompactTable(ctx context.Context, id row.StorageID) error {
 	if e.space.hasEighths(eighthsToRetry) {
 		e.compactor.resumesAt.Store(0) // another process may have taken the space that a piece seemed to lose
 	}
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	if err := e.compactor.compact(ctx, lower, upper); err != nil {
 		return err
 	}
@@ -88,10 +90,10 @@ func (e *Engine) Checkpoint(dir string, tables []row.StorageID) error {
 // systemBounds divides the keys of system entries into spans, of which every second is one of storeapi.PrivateEntries.
 // No SSTable that this release writes crosses a bound.
 var systemBounds = func() [][]byte {
-	lower, upper := tableSpan(0)
+	lower, upper := keys.TableSpan(0)
 	bounds := [][]byte{lower}
 	for _, prefix := range storeapi.PrivateEntries {
-		private := entriesWith(spaceSystem, prefix)
+		private := entriesWith(keys.SpaceSystem, prefix)
 		bounds = append(bounds, private.Start, private.End)
 	}
 	return append(bounds, upper)
@@ -104,13 +106,13 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		spans = append(spans, pebble.CheckpointSpan{Start: bounds[0], End: bounds[1]})
 	}
 	for _, s := range parts {
-		if e.series.has(s.Storage) {
+		if e.series.Has(s.Storage) {
 			s = wholeTable(s.Storage)
 		}
 		spans = append(spans, pebble.CheckpointSpan(s.keys()))
 	}
-	manifest, synced := e.fs.witness.manifest()
-	name := manifestName(manifest)
+	manifest, synced := e.fs.witness.Manifest()
+	name := storefile.ManifestName(manifest)
 	if err := e.db.Checkpoint(dir, pebble.WithRestrictToSpans(spans)); err != nil {
 		return fmt.Errorf("storage: checkpoint in %s: %w", dir, err)
 	}
@@ -120,7 +122,7 @@ func (e *Engine) checkpoint(dir string, parts []Span) error {
 		return fmt.Errorf("%w: %s has %d bytes, yet %d were synced", storeapi.ErrCorrupt, name, copied.Size(), synced)
 	}
 	format := formatVersion
-	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.has(s.Storage) }) {
+	if slices.ContainsFunc(parts, func(s Span) bool { return e.series.Has(s.Storage) }) {
 		format = seriesFormat
 	}
 	if e.blobs.enabled() { // Pebble's format is that of the whole store
@@ -137,7 +139,7 @@ func (g *guardFS) inCheckpoint(name string) bool {
 // createInCheckpoint makes a file whose failure is none of the store's. Logs are left out: one that is copied while it is written looks damaged.
 func (g *guardFS) createInCheckpoint(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".log") {
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	return g.FS.Create(name, c)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -216,12 +218,13 @@ func TestCachedHeaderAndRowsAreFromOneMoment(t *testing.T) {
 
 func TestHeaderCacheIsBounded(t *testing.T) {
 	c := headerCache{limit: maxHeaderCacheBytes}
-	large := &seekableHeader{ranges: &rangeTree{rangeTotals: rangeTotals{memory: int(maxHeaderCacheBytes / 5)}}}
+	large := &seekableHeader{ranges: rangetree.New([]row.RangeDeletion{{Timestamp: 1}})}
+	large.rest.Static = make(row.View, int(maxHeaderCacheBytes/5)-large.ranges.Memory())
 	m := rangeDeletes("", 1, evenKeys(100)...)
 	var prefix []byte
 	for i := range 20 {
 		m.Key = []byte(uint32Key(i))
-		prefix = appendPrefix(nil, m.Storage, m.Token, m.Key)
+		prefix = keys.AppendPrefix(nil, m.Storage, m.Token, m.Key)
 		c.admit(prefix)
 		c.update(c.find(prefix), large, 0)
 	}
@@ -269,7 +272,7 @@ func TestSeekForFirstRowLoadsNoHeaderBlock(t *testing.T) {
 	apply(t, e, m, insert(testTable, "p", uint32Key(1), 1, "v"))
 	check(t, e.Flush(t.Context()))
 	it := must(e.db.NewIter(nil))
-	found := it.SeekPrefixGE(append(appendPrefix(nil, m.Storage, m.Token, m.Key), markerRow))
+	found := it.SeekPrefixGE(append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), keys.MarkerRow))
 	if loaded := it.Stats().InternalStats.BlockBytes; !found || int(loaded) > blockBytes {
 		t.Errorf("found a row: %v, in blocks of %d bytes", found, loaded)
 	}

@@ -12,7 +12,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/sorter"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -50,7 +52,7 @@ type engineCore struct {
 
 	copied   entryCopy
 	suspects suspects
-	dead     deadTables
+	dead     deadrun.Tables
 
 	snapshots openSnapshots
 
@@ -74,7 +76,7 @@ func (e *engineCore) raiseFormat(version int) error {
 	if err := writeFormat(e.fs, e.dir, version); err != nil {
 		return err
 	}
-	e.fs.witness.recordFormat(version)
+	e.fs.witness.RecordFormat(version)
 	e.format.Store(int32(version))
 	return nil
 }
@@ -88,21 +90,23 @@ func (e *engineCore) unlessEnding(err error) error {
 }
 
 // applyBuilt makes entries visible, unless the index is gone: a drop waits for this, and deletes them too.
-func (e *engineCore) applyBuilt(x *index, batch *pebble.Batch) error {
+func (e *engineCore) applyBuilt(gone *atomic.Bool, batch *pebble.Batch) error {
 	stripe := &e.hot.stripes[0] // any: a drop takes all
 	stripe.RLock()
 	defer stripe.RUnlock()
-	if x.gone.Load() {
+	if gone.Load() {
 		return storeapi.ErrDropped
 	}
-	defer e.dead.beginBatch(batch).end()
+	defer e.dead.BeginBatch(batch).End()
 	e.doubt.all.Add(1)
 	err := e.db.Apply(batch, pebble.NoSync)
 	e.doubt.all.Add(doubtAge - 1)
 	return e.verdict(err)
 }
 
-func (e *engineCore) blobPath(number uint64) string { return e.fs.PathJoin(e.dir, blobName(number)) }
+func (e *engineCore) blobPath(number uint64) string {
+	return e.fs.PathJoin(e.dir, storefile.BlobName(number))
+}
 
 // part is embedded in each struct that implements one feature of the engine. Such a struct has no *Engine: whatever it
 // needs beyond the core is an argument of its init.
@@ -114,3 +118,14 @@ type part struct{ *engineCore }
 type pageReader interface {
 	readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) ([]byte, *matcher, error)
 }
+
+// partStore has what the Store interfaces of the parts in other packages have in common.
+type partStore struct{ e *Engine }
+
+func (s partStore) Enter() error                         { return s.e.enter() }
+func (s partStore) Leave()                               { s.e.leave() }
+func (s partStore) Closing() bool                        { return s.e.closing.Load() }
+func (s partStore) UnlessEnding(err error) error         { return s.e.unlessEnding(err) }
+func (s partStore) ReadError(op string, err error) error { return s.e.readError(op, err) }
+func (s partStore) DB() *pebble.DB                       { return s.e.db }
+func (s partStore) Rewrite(b *pebble.Batch) error        { return s.e.rewrite(b) }

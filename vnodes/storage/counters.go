@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 )
 
 // counters are the engine's figures.
@@ -18,10 +19,10 @@ type counters struct {
 	stalls                                             metrics.Counter
 }
 
-func (c *counters) addHeaderCost(cost headerCost) {
-	if cost.bytes > 0 {
-		c.rangeTombstones.Add(uint64(cost.ranges))
-		c.headerBytes.Add(uint64(cost.bytes))
+func (c *counters) addHeaderCost(cost rangetree.Cost) {
+	if cost.Bytes > 0 {
+		c.rangeTombstones.Add(uint64(cost.Ranges))
+		c.headerBytes.Add(uint64(cost.Bytes))
 	}
 }
 
@@ -59,7 +60,7 @@ func (e *Engine) showCounts(r *metrics.Registry) {
 		"Bytes of partition tombstones, range tombstones and static columns decoded by reads.", &c.headerBytes)
 	r.GaugeFunc("nodedb_storage_header_cache_bytes", "Size of the cache of partitions with many range tombstones.",
 		func() float64 { return float64(e.headers.bytes.Load()) })
-	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.slow)
+	show("nodedb_storage_slow_disk_total", "Disk reads, writes and syncs that took one second or longer.", &e.slow.Slow)
 	r.GaugeFunc("nodedb_storage_indexes_building", "Secondary indexes that are still being built. Queries that need one scan all rows meanwhile.", func() float64 { return float64(e.Indexes.building()) })
 	show("nodedb_storage_reads_in_doubt_total", "Reads that waited for the rows they return to be synced to disk.", &c.doubts)
 }

@@ -14,6 +14,9 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -79,7 +82,7 @@ func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut
 		cut = slices.DeleteFunc(cut, func(d Damage) bool {
 			split, failed := in.splitBy(possibleCuts([]Damage{d}))
 			err = errors.Join(err, failed)
-			own, _ := fileNumber(d.File) // two virtual SSTables may share a file
+			own, _ := storefile.Number(d.File) // two virtual SSTables may share a file
 			if !mustStay(d) && !slices.ContainsFunc(append(numbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
 				return false
 			}
@@ -98,10 +101,10 @@ func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) 
 	if err := in.recordLoss(spans); err != nil {
 		return err
 	}
-	for _, s := range in.series.sortedStores() {
-		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.id }) {
-			s.turn <- struct{}{}
-			defer func() { <-s.turn }()
+	for _, s := range in.series.Sorted() {
+		if slices.ContainsFunc(spans, func(lost Span) bool { return lost.Storage == s.ID() }) {
+			s.TakeTurn()
+			defer s.EndTurn()
 		}
 	}
 	for _, s := range spans {
@@ -259,11 +262,11 @@ func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
 	e.doubt.beginAll()
 	defer e.doubt.endAll()
 	defer e.hot.lockAll()()
-	if s := e.tables.Load().kinds.get(tableOf(only.Start)); s != nil && s.series != nil {
-		s.series.mu.Lock()
-		defer s.series.mu.Unlock()
+	if s := e.tables.Load().kinds.get(keys.TableOf(only.Start)); s != nil && s.series != nil {
+		s.series.Lock()
+		defer s.series.Unlock()
 	}
-	it, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -26,11 +28,11 @@ type omitter struct {
 func (o *omitter) room() int { return o.most - o.omitted.Count }
 
 // add counts omitted entries.
-func (o *omitter) add(d deadSum) {
-	o.omitted.Count += d.count
-	o.omitted.Sum += d.sum
-	o.rows.unit.add(d)
-	o.partitions.unit.add(d)
+func (o *omitter) add(d deadrun.Sum) {
+	o.omitted.Count += d.Count
+	o.omitted.Sum += d.Hash
+	o.rows.unit.Add(d)
+	o.partitions.unit.Add(d)
 }
 
 // keep notes that the current row and partition have something to return.
@@ -43,7 +45,7 @@ func (o *omitter) omit(key, value []byte, expired, due int64) {
 	_, _ = h.Write(value) // it never fails
 	o.walked++
 	o.omitted.Examined++
-	o.add(deadSum{count: 1, sum: h.Sum64(), expired: expired, due: due})
+	o.add(deadrun.Sum{Count: 1, Hash: h.Sum64(), Expired: expired, Due: due})
 }
 
 // noPurge tells when the entries of a table without a horizon are due.
@@ -95,19 +97,19 @@ func (r *reader) prepareSkipping() {
 	if o.skips = (s.OmitDead > 0 || s.Clip) && s.CanOmit(); o.skips {
 		o.most = s.OmitDead
 	}
-	if o.view.runs == nil || r.cur != &r.disk || r.match != nil {
+	if o.view.Runs == nil || r.cur != &r.disk || r.match != nil {
 		return
 	}
-	if s.Key != nil && o.view.runs.hasRowsOf(r.prefix) {
-		r.disk.fence = append(bytes.Clone(r.prefix), markerRow)
+	if s.Key != nil && o.view.Runs.HasRowsOf(r.prefix) {
+		r.disk.fence = append(bytes.Clone(r.prefix), keys.MarkerRow)
 	}
 	if !o.skips {
 		return
 	}
-	o.rows = skipper{view: &o.view, cur: &r.disk, omitter: o, now: s.Now, level: ofEntries, backward: s.Reverse}
+	o.rows = skipper{view: &o.view, cur: &r.disk, omitter: o, now: s.Now, level: deadrun.OfEntries, backward: s.Reverse}
 	if s.Key == nil && len(s.Slices) == 0 {
 		o.partitions = o.rows
-		o.partitions.level, o.partitions.backward = ofPartitions, s.Descending()
+		o.partitions.level, o.partitions.backward = deadrun.OfPartitions, s.Descending()
 	}
 }
 
@@ -140,7 +142,7 @@ func (r *reader) readSkipping() error {
 			if !r.ok || !bytes.HasPrefix(r.cur.key(), r.prefix) {
 				return nil
 			}
-			if rest := r.cur.key()[len(r.prefix):]; len(rest) == 1 && rest[0] == markerRow {
+			if rest := r.cur.key()[len(r.prefix):]; len(rest) == 1 && rest[0] == keys.MarkerRow {
 				_, err := r.row(rest[1:])
 				return err
 			}
@@ -169,12 +171,12 @@ func (r *reader) readSkipping() error {
 
 func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	rows := &r.dead.rows
-	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), s.Start...)
+	r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), s.Start...)
 	n := len(r.seek)
 	if s.End == nil {
-		r.seek = appendPrefixEnd(r.seek, r.prefix)
+		r.seek = keys.AppendPrefixEnd(r.seek, r.prefix)
 	} else {
-		r.seek = append(append(append(r.seek, r.prefix...), markerRow), s.End...)
+		r.seek = append(append(append(r.seek, r.prefix...), keys.MarkerRow), s.End...)
 	}
 	if rows.start(r.seek[:n], r.seek[n:]); r.spec.Key == nil {
 		rows.newSteps() // they were in other partitions
@@ -187,8 +189,8 @@ func (r *reader) sliceSkipping(s storeapi.Slice) (done bool, err error) {
 	})
 	for ; rows.inside; r.ok = rows.move(rows.step) {
 		key := r.cur.key()
-		if key[len(r.prefix)] != markerRow {
-			return true, unknownMarker(key)
+		if key[len(r.prefix)] != keys.MarkerRow {
+			return true, keys.UnknownMarker(key)
 		}
 		if done, err = r.row(key[len(r.prefix)+1:]); done || err != nil || s.IsPoint() {
 			return done, err

@@ -1,6 +1,5 @@
-// Package storage keeps one node's rows: with its package direct, the only importer of Pebble's engine, and of btree
-// for memory tables. It may import vnodes, vnodes/base/limits, vnodes/row, vnodes/series, vnodes/disk with tablespace,
-// vnodes/base/metrics, vnodes/base/fault. Start reading at Engine.
+// Package storage keeps one node's rows in Pebble: it has the tables, the write path and the read path, and calls the
+// parts in the packages under it. Start reading at Engine.
 package storage
 
 import (
@@ -21,6 +20,10 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/stall"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -131,7 +134,7 @@ type Engine struct {
 	cache *pebble.Cache
 
 	sweeps atomic.Int32 // under way: only then do writers look for runs (run.go)
-	slow   slowDisk
+	slow   stall.Detector
 	rows   *rowCache // nil: none
 
 	// The parts, each with its own state and goroutines (core.go).
@@ -139,7 +142,7 @@ type Engine struct {
 	Integrity   Integrity
 	Tablespaces Tablespaces
 	Statistics  Statistics
-	vectors     vectorIndexes
+	Vectors     *vectors.Searcher
 	seals       seals
 	series      seriesTables
 	blobs       blobs
@@ -173,7 +176,7 @@ func Open(o Options) (*Engine, error) {
 		},
 	}
 	e.active.Store(1)
-	e.slow.start(o.Logger)
+	e.slow.Start(o.Logger)
 	e.memTable, e.shares = o.memTable, o.shares
 	e.rows, e.headers.limit = newRowCache(o.RowBytes), min(maxHeaderCacheBytes, o.shares.HeaderCache)
 	e.tables.Store(&tableSet{})
@@ -182,7 +185,7 @@ func Open(o Options) (*Engine, error) {
 	e.pace.look = make(chan struct{}, 1)
 	e.suspects = suspects{heal: o.Heal, added: make(chan struct{}, 1), files: map[uint64]bool{}}
 	core := &e.engineCore
-	e.copied.core, e.copied.writing = core, make(ioLock, 1)
+	e.copied.core, e.copied.writing = core, make(storefile.IOLock, 1)
 	e.syncer = syncer{part: part{engineCore: core}, rows: e.rows, sets: &e.blobs.sets, syncing: make(chan pendingSync, maxInFlight)}
 	e.collapser.init(core)
 	e.ramp = memTableRamp{part: part{engineCore: core}, rotated: make(chan struct{}, 1)}
@@ -190,11 +193,14 @@ func Open(o Options) (*Engine, error) {
 		part: part{engineCore: core}, mu: &e.mu, seals: &e.seals, indexes: &e.Indexes, series: &e.series,
 		drop: make(chan struct{}, 1), flushed: make(chan struct{}, 1),
 	}
-	e.Indexes.init(core, e, &e.vectors, e.Sync)
-	e.vectors.init(core, e, e.Indexes.sweepSoon)
+	e.Vectors = vectors.New(vectors.Options{
+		Store: vectorStore{partStore{e}}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
+		PageRows: buildRows, MaxStale: maxStaleEntries, RetryAfter: buildRetry,
+	})
+	e.Indexes.init(core, e, e.Vectors, e.Sync)
 	e.seals.init(core)
 	e.Statistics = Statistics{part: part{engineCore: core}, seals: &e.seals}
-	e.series.init(core, &e.seals, e.dropper.freeSpan, o.HeadBytes)
+	e.series.init(e, o.HeadBytes)
 	e.blobs.init(core, &o, e.compression.touch, &e.compactor)
 	e.compactor.init(core, e.Flush)
 	e.Integrity.init(core, e, &e.series, &e.blobs, &e.seals, &o)
@@ -208,9 +214,9 @@ func Open(o Options) (*Engine, error) {
 	e.showCounts(o.Metrics)
 	e.rows.show(o.Metrics)
 	e.showPebble(o.Metrics)
-	e.vectors.show(o.Metrics)
+	e.Vectors.Show(o.Metrics)
 	e.seals.merger.show(o.Metrics)
-	e.series.show(o.Metrics)
+	e.series.Show(o.Metrics)
 	e.Tablespaces.show(o.Metrics)
 	e.startJobs(&o)
 	return e, nil
@@ -229,13 +235,13 @@ func (e *Engine) startJobs(o *Options) {
 	}
 	e.compression.start()
 	e.Indexes.start(o.Still || o.scrubbing)
-	e.vectors.start()
+	jobs.Start(e.Vectors.Builder())
 	e.collapser.start()
 	jobs.Go(e.ramp.run)
 	jobs.Go(e.watchPace)
 	e.seals.start()
 	if !o.Still && !o.scrubbing {
-		e.series.start()
+		e.series.Start()
 		e.blobs.start(e.direct)
 		jobs.Start(background.Job{Name: "table_drop_compaction", Wake: e.dropper.flushed, Step: e.dropper.compactDropped})
 	}
@@ -248,7 +254,7 @@ func (e *Engine) startJobs(o *Options) {
 // open prepares the directory and opens Pebble in it.
 func (e *Engine) open(o *Options) (err error) {
 	fs := &guardFS{FS: o.FS, e: e}
-	e.fs, fs.witness = fs, newWitness(fs)
+	e.fs, fs.witness = fs, fs.openWitness()
 	if err := direct.CheckPebble(); err != nil {
 		return err
 	}
@@ -260,17 +266,19 @@ func (e *Engine) open(o *Options) (err error) {
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, e.copied.close(), e.fs.witness.close(), e.lock.Close())
+			err = errors.Join(err, e.copied.close(), e.fs.witness.Close(), e.lock.Close())
 		}
 	}()
 	e.cache = e.cacheRoom.newCache(o.CacheBytes, o.memTable)
 	defer e.cache.Unref()
 	options := e.pebbleOptions(o, fs)
-	if fs.witness.values, err = inspect(o, options); err != nil {
+	values, err := inspect(o, options)
+	if err != nil {
 		return err
 	}
-	fs.copyManifest, e.copied.sequence = o.CopyManifest, fs.witness.values[subject{magic: entriesMagic}]
-	e.format.Store(int32(fs.witness.values[subject{magic: formatMagic}]))
+	fs.witness.Resume(values)
+	fs.copyManifest, e.copied.sequence = o.CopyManifest, values[witness.Entries]
+	e.format.Store(int32(values[witness.Format]))
 	if err = e.placement.open(o); err != nil {
 		return err
 	}
@@ -287,7 +295,7 @@ func (e *Engine) open(o *Options) (err error) {
 		return openError(o, err)
 	}
 	fs.opened.Store(true)
-	fs.witness.sync()
+	fs.witness.Sync()
 	e.direct.Attach(e.db)
 	if f := e.failed.Load(); f != nil {
 		return errors.Join(fmt.Errorf("storage: open %s: %w", o.Dir, *f), e.db.Close())
@@ -355,7 +363,7 @@ func (e *Engine) Close() error {
 	if flushed && errors.Join(errs...) == nil {
 		errs = append(errs, e.removeLogs())
 	}
-	errs = append(errs, e.copied.close(), e.fs.witness.close(), e.lock.Close())
+	errs = append(errs, e.copied.close(), e.fs.witness.Close(), e.lock.Close())
 	if f := e.failed.Load(); f != nil {
 		return *f
 	}
@@ -453,7 +461,7 @@ func (e *engineCore) readError(op string, err error) error {
 // isCorruption reports whether stored data is damaged. Pebble marks every error of a compaction's merge as corruption,
 // also that it has no descriptor to open a blob file.
 func isCorruption(err error) bool {
-	return pebble.IsCorruptionError(err) && !isNoFile(err) || errors.Is(err, row.ErrCorrupt)
+	return pebble.IsCorruptionError(err) && !storefile.IsNoFile(err) || errors.Is(err, row.ErrCorrupt)
 }
 
 // corruptPath names the file a corruption error is about, as far as it is known.

@@ -16,6 +16,12 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -40,7 +46,7 @@ type entryCopy struct {
 	core   *engineCore
 	ranges atomic.Pointer[[]pebble.KeyRange] // the copied keys; nil: there is no copy
 
-	writing  ioLock // guards the fields below
+	writing  storefile.IOLock // guards the fields below
 	file     vfs.File
 	records  *record.Writer
 	sequence int64
@@ -56,13 +62,13 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 		return err
 	}
 	defer in.leave()
-	ranges := []pebble.KeyRange{entriesWith(spaceEngine, seriesPrefix)}
+	ranges := []pebble.KeyRange{entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix)}
 	for _, prefix := range append([]string{cutPrefix, lostPrefix, recheckPrefix}, prefixes...) {
-		ranges = append(ranges, entriesWith(spaceSystem, prefix))
+		ranges = append(ranges, entriesWith(keys.SpaceSystem, prefix))
 	}
 	c := &in.copied
-	c.writing.lock()
-	defer c.writing.unlock()
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	same := func(a, b pebble.KeyRange) bool { return bytes.Equal(a.Start, b.Start) }
 	if was := c.ranges.Load(); was != nil && slices.EqualFunc(*was, ranges, same) {
 		return nil
@@ -72,7 +78,7 @@ func (in *Integrity) CopyEntries(prefixes ...string) error {
 
 // entriesWith returns the keys of the entries with a prefix.
 func entriesWith(space byte, prefix string) pebble.KeyRange {
-	start := appendSystemKey(nil, space, prefix)
+	start := keys.AppendSystem(nil, space, prefix)
 	end := bytes.Clone(start)
 	for end[len(end)-1] == 0xFF {
 		end = end[:len(end)-1]
@@ -103,7 +109,7 @@ func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRan
 			return ranges, complete, nil
 		}
 		complete = int64(header.SeqNum) >= max(1, c.sequence)
-		eachInBatch(batch, func(kind pebble.InternalKeyKind, start, end []byte) {
+		wal.EachInBatch(batch, func(kind pebble.InternalKeyKind, start, end []byte) {
 			if kind == pebble.InternalKeyKindRangeDelete {
 				ranges = append(ranges, pebble.KeyRange{Start: bytes.Clone(start), End: bytes.Clone(end)})
 			}
@@ -111,17 +117,6 @@ func (c *entryCopy) scan(visit func(batch []byte) error) (ranges []pebble.KeyRan
 		if err := visit(batch); err != nil {
 			return nil, false, err
 		}
-	}
-}
-
-// eachInBatch visits the entries of an encoded batch, and reports whether all could be decoded.
-func eachInBatch(batch []byte, visit func(kind pebble.InternalKeyKind, key, value []byte)) bool {
-	for r := batchrepr.Read(batch); ; {
-		kind, key, value, ok, err := r.Next()
-		if !ok {
-			return err == nil
-		}
-		visit(kind, key, value)
 	}
 }
 
@@ -177,7 +172,7 @@ func (c *entryCopy) writeAll(to *record.Writer, ranges []pebble.KeyRange) error 
 	for _, r := range ranges {
 		_ = b.DeleteRange(r.Start, r.End, nil) // fails only for indexed batches
 	}
-	it, err := lending(c.core.db.NewIter(nil))
+	it, err := lend.Iter(c.core.db.NewIter(nil))
 	if err != nil {
 		return err
 	}
@@ -205,18 +200,18 @@ func (c *entryCopy) synced(err error) error {
 		c.core.fail(fmt.Errorf("%w: write %s: %w", ErrFailStop, c.path(), err))
 	}
 	c.sequence++
-	c.core.fs.witness.record(subject{magic: entriesMagic}, c.sequence)
+	c.core.fs.witness.Record(witness.Entries, c.sequence)
 	return c.core.verdict(nil)
 }
 
 // systemKeysOf returns the keys of the system entries that a batch writes. REQUIRES: it is not committed yet.
-func systemKeysOf(b *pebble.Batch) (keys [][]byte) {
-	eachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
-		if kind != pebble.InternalKeyKindRangeDelete && tableOfBound(key) == 0 {
-			keys = append(keys, bytes.Clone(key))
+func systemKeysOf(b *pebble.Batch) (written [][]byte) {
+	wal.EachInBatch(b.Repr(), func(kind pebble.InternalKeyKind, key, _ []byte) {
+		if kind != pebble.InternalKeyKindRangeDelete && keys.TableOfBound(key) == 0 {
+			written = append(written, bytes.Clone(key))
 		}
 	})
-	return keys
+	return written
 }
 
 // update is called after some keys were written. It copies their current values, so concurrent writers of one key need
@@ -224,13 +219,13 @@ func systemKeysOf(b *pebble.Batch) (keys [][]byte) {
 func (c *entryCopy) update(keys [][]byte) error {
 	ranges := c.ranges.Load()
 	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		return ranges == nil || !slices.ContainsFunc(*ranges, lostKeys{key, key}.meets)
+		return ranges == nil || !slices.ContainsFunc(*ranges, wal.LostKeys{First: key, Last: key}.Meets)
 	})
 	if len(keys) == 0 {
 		return nil
 	}
-	c.writing.lock()
-	defer c.writing.unlock()
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	if c.file == nil { // the first begin has failed meanwhile
 		return nil
 	}
@@ -240,7 +235,7 @@ func (c *entryCopy) update(keys [][]byte) error {
 	}
 	b := new(pebble.Batch)
 	for _, key := range keys {
-		value, closer, err := lendingValue(c.core.db.Get(key))
+		value, closer, err := lend.Value(c.core.db.Get(key))
 		if err == nil {
 			err = errors.Join(b.Set(key, value, nil), closer.Close())
 		} else if errors.Is(err, pebble.ErrNotFound) {

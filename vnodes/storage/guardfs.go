@@ -1,21 +1,23 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
+	"github.com/nodedb/nodedb/vnodes/storage/witness"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -47,20 +49,36 @@ type guardFS struct {
 	vfs.FS
 	e       *Engine
 	opened  atomic.Bool
-	witness *witness
+	witness *witness.File
 
 	copyManifest bool // set before Pebble opens the store
+}
+
+// openWitness returns the writer of the witness file. Its errors fail the engine.
+func (g *guardFS) openWitness() *witness.File {
+	dir := g.e.dir
+	syncDir := func() error {
+		return g.change("sync the directory of", g.PathJoin(dir, witness.FileName), func() error { return disk.SyncDir(g, dir) })
+	}
+	return witness.New(g, dir, syncDir, func(err error) { g.e.fail(fmt.Errorf("%w: %w", ErrFailStop, err)) })
+}
+
+// release precedes the deletion or reuse of a file.
+func (g *guardFS) release(path string) {
+	if !g.inCheckpoint(path) {
+		g.witness.Release(path)
+	}
 }
 
 // frozen reports whether nothing may reach the disk any more.
 func (g *guardFS) frozen() bool { return g.e.failed.Load() != nil }
 
-// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (witness.go)
+// vital reports whether Pebble can't go on without this file's writes, or the engine without a witness (package witness)
 // or the format that a new table requires.
 func vital(g vfs.FS, name string) bool {
 	base := g.PathBase(name)
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-") || strings.HasPrefix(base, "marker.") ||
-		strings.HasPrefix(base, witnessFile) || strings.HasPrefix(base, formatFile) ||
+		strings.HasPrefix(base, witness.FileName) || strings.HasPrefix(base, formatFile) ||
 		isManifestCopy(base) || strings.HasPrefix(base, entryCopyFile)
 }
 
@@ -73,15 +91,15 @@ func (g *guardFS) file(name string, open func() (vfs.File, error)) (f vfs.File, 
 		return nil, err
 	}
 	if f == nil { // it could not be made, and Pebble must not know
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	w := &guardFile{File: f, g: g, name: name, vital: vital(g.FS, name)}
-	if number, ok := logNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.LogNumber(g.FS.PathBase(name)); ok {
 		w.log, w.state = true, &logState{number: number, log: w}
-		w.ahead.begin(f)
+		w.ahead.Begin(f)
 		g.e.log.Store(w.state)
 	}
-	if number, ok := manifestNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.ManifestNumber(g.FS.PathBase(name)); ok {
 		w.state = &logState{number: number}
 	}
 	return w, nil
@@ -96,8 +114,8 @@ func (g *guardFS) change(op, name string, do func() error) error {
 	if err == nil || !vital(g.FS, name) || !g.opened.Load() {
 		return err
 	}
-	for try := 0; (isNoSpace(err) || isNoFile(err)) && try < noSpaceTries; try++ {
-		if isNoSpace(err) {
+	for try := 0; (storefile.IsNoSpace(err) || storefile.IsNoFile(err)) && try < noSpaceTries; try++ {
+		if storefile.IsNoSpace(err) {
 			g.e.space.ranOut()
 			g.e.reportNoSpace(err)
 		} else if try == 0 {
@@ -112,15 +130,6 @@ func (g *guardFS) change(op, name string, do func() error) error {
 	return nil
 }
 
-func isNoSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
-// isNoFile reports whether the process, or the machine, has too many files open.
-func isNoFile(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
-}
-
 // Create implements vfs.FS.
 func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if g.inCheckpoint(name) {
@@ -133,7 +142,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return g.createWithCopy(name, c)
 	}
 	create := func() (vfs.File, error) { return g.FS.Create(name, c) }
-	if !isDataFile(name) {
+	if !storefile.IsData(name) {
 		return g.file(name, create)
 	}
 	if err := newTable.Hit(); err != nil {
@@ -151,7 +160,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if c == "pebble-compaction" {
 		f = compactionOutput{File: f, owner: &g.e.compactor}
 	}
-	return g.e.schedule(&tableFile{File: g.e.blobs.failures.watch(name, f)}, c), nil
+	return g.e.schedule(storefile.BufferTable(g.e.blobs.failures.Watch(name, f)), c), nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:
@@ -166,7 +175,7 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 		return nil, err
 	}
 	if dir == nil {
-		return blackHole{}, nil
+		return storefile.BlackHole{}, nil
 	}
 	defer dir.Close()
 	if err := dir.Sync(); err != nil {
@@ -178,7 +187,9 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 	if err := dir.Sync(); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	g.witness.recordMarker(g.PathBase(name))
+	if g.witness.RecordMarker(g.PathBase(name)) && g.opened.Load() { // Open syncs once, at its end
+		g.witness.Sync()
+	}
 	return f, nil
 }
 
@@ -189,7 +200,7 @@ func (g *guardFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 
 // ReuseForWrite implements vfs.FS.
 func (g *guardFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	g.witness.release(oldname)
+	g.release(oldname)
 	return g.file(newname, func() (vfs.File, error) { return g.FS.ReuseForWrite(oldname, newname, c) })
 }
 
@@ -204,7 +215,7 @@ func (g *guardFS) OpenDir(name string) (vfs.File, error) {
 
 // Remove implements vfs.FS.
 func (g *guardFS) Remove(name string) error {
-	g.witness.release(name)
+	g.release(name)
 	if g.frozen() {
 		return nil
 	}
@@ -251,7 +262,7 @@ type guardFile struct {
 	log     bool
 	closing sync.Mutex   // of a log
 	closed  bool         // under closing
-	ahead   logAhead     // of a log
+	ahead   wal.Ahead    // of a log
 	state   *logState    // of a log or manifest
 	written atomic.Int64 // bytes, of a log or manifest
 	whole   atomic.Int64 // written, without the first part of a write that waits for space
@@ -266,11 +277,11 @@ func (f *guardFile) Write(p []byte) (n int, err error) {
 		var wrote int
 		wrote, err = f.write(p[n:])
 		n += wrote
-		if err == nil || (isNoSpace(err) && !f.vital) {
+		if err == nil || (storefile.IsNoSpace(err) && !f.vital) {
 			f.whole.Store(f.written.Load())
 			return n, err
 		}
-		if isNoSpace(err) && try < noSpaceTries {
+		if storefile.IsNoSpace(err) && try < noSpaceTries {
 			f.g.e.space.ranOut()
 			f.g.e.reportNoSpace(err)
 			time.Sleep(noSpaceWait)
@@ -286,16 +297,16 @@ func (f *guardFile) write(p []byte) (int, error) {
 		if err := walWrite.Hit(); err != nil {
 			return 0, err
 		}
-		f.ahead.reach(f.File, f.written.Load()+int64(len(p)))
+		f.ahead.Reach(f.File, f.written.Load()+int64(len(p)))
 	}
-	call := f.g.e.slow.begin(f)
+	call := f.g.e.slow.Begin(&f.name, !f.vital)
 	n, err := f.File.Write(p)
-	f.g.e.slow.end(call)
+	f.g.e.slow.End(call)
 	f.written.Add(int64(n))
 	return n, err
 }
 
-// Preallocate implements vfs.File. Logs are written ahead (logahead.go): blocks that Pebble takes for them, as many as a memtable and a tenth have, would lie there unused in
+// Preallocate implements vfs.File. Logs are written ahead (wal.Ahead): blocks that Pebble takes for them, as many as a memtable and a tenth have, would lie there unused in
 // logs of small memtables, and for as long as those are kept.
 func (f *guardFile) Preallocate(offset, length int64) error {
 	if f.log || f.g.frozen() {
@@ -315,9 +326,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	}
 	err := point.Hit()
 	if err == nil {
-		call := f.g.e.slow.begin(f)
+		call := f.g.e.slow.Begin(&f.name, !f.vital)
 		err = do()
-		if took := f.g.e.slow.end(call); f.log && full && f.g.e.mode == SyncBatch {
+		if took := f.g.e.slow.End(call); f.log && full && f.g.e.mode == SyncBatch {
 			f.g.e.jobs.Scheduler().Synced(took)
 		}
 	}
@@ -328,9 +339,9 @@ func (f *guardFile) sync(full bool, do func() error) error {
 	if f.state != nil && full {
 		f.state.synced.Store(written)
 		if f.log {
-			f.g.witness.record(subject{logMagic, f.state.number}, written)
+			f.g.witness.Record(witness.OfLog(f.state.number), written)
 		} else {
-			f.g.witness.recordManifest(f.state.number, written)
+			f.g.witness.RecordManifest(f.state.number, written)
 		}
 	}
 	return nil
@@ -393,30 +404,6 @@ func (f *guardFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// blackHole is a file of a frozen file system, and what is known of it: Pebble panics when it can't stat a log that it uses again.
-type blackHole struct{}
-
-func (blackHole) Name() string           { return "" }
-func (blackHole) Size() int64            { return 0 }
-func (blackHole) Mode() os.FileMode      { return 0 }
-func (blackHole) ModTime() time.Time     { return time.Time{} }
-func (blackHole) IsDir() bool            { return false }
-func (blackHole) Sys() any               { return nil }
-func (blackHole) DeviceID() vfs.DeviceID { return vfs.DeviceID{} }
-
-func (blackHole) Close() error                            { return nil }
-func (blackHole) Read([]byte) (int, error)                { return 0, io.EOF }
-func (blackHole) ReadAt([]byte, int64) (int, error)       { return 0, io.EOF }
-func (blackHole) Write(p []byte) (int, error)             { return len(p), nil }
-func (blackHole) WriteAt(p []byte, _ int64) (int, error)  { return len(p), nil }
-func (blackHole) Preallocate(int64, int64) error          { return nil }
-func (blackHole) Stat() (vfs.FileInfo, error)             { return blackHole{}, nil }
-func (blackHole) Sync() error                             { return nil }
-func (blackHole) SyncTo(int64) (fullSync bool, err error) { return false, nil }
-func (blackHole) SyncData() error                         { return nil }
-func (blackHole) Prefetch(int64, int64) error             { return nil }
-func (blackHole) Fd() uintptr                             { return vfs.InvalidFd }
-
 // Open implements vfs.FS. Only Pebble's cache of open SSTables asks for random reads.
 func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	if number, ok := g.blobNumber(name); ok && len(options) > 0 {
@@ -425,7 +412,7 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 	f, err := g.FS.Open(name, options...)
 	if err == nil && len(options) > 0 { // Pebble's reads, and not a scrub's
 		f = g.e.suspectOnError(name, f)
-	} else if len(options) > 0 && isDataFile(name) && errors.Is(err, storeapi.ErrCorrupt) { // its encryption header
+	} else if len(options) > 0 && storefile.IsData(name) && errors.Is(err, storeapi.ErrCorrupt) { // its encryption header
 		err = g.e.metDamage(name, err)
 	}
 	digits, isTable := strings.CutSuffix(g.PathBase(name), ".sst")
@@ -434,5 +421,12 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 		name != g.PathJoin(g.e.dir, g.PathBase(name)) {
 		return f, err
 	}
-	return g.e.direct.Share(number, g.e.slow.watchReads(name, f)), nil
+	return g.e.direct.Share(number, g.e.slow.WatchReads(name, f)), nil
 }
+
+// SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
+// goroutine must call it, with DiskSamplePause between the calls.
+func (e *Engine) SampleDisk() storeapi.DiskState { return e.slow.Sample() }
+
+// ProbeDisk writes, syncs and reads a file in a directory at intervals, until ctx ends.
+func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) { e.slow.Probe(ctx, fs, dir) }

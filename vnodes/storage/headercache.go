@@ -13,6 +13,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 )
 
 const (
@@ -26,7 +29,7 @@ var (
 	// maxHeaderCacheBytes has room for two headers of the largest size. The cache takes at most an eighth of the memory.
 	maxHeaderCacheBytes = sizes.Vary[int64]("storage.maxHeaderCacheBytes", 4*limits.Row, 2<<10)
 	// minCachedRanges is the number of range tombstones from which a header is cached.
-	minCachedRanges = 2 * leafRanges
+	minCachedRanges = 2 * rangetree.LeafRanges
 	// minCachedOperandBytes is the size of replaced tombstones from which a small header is cached.
 	minCachedOperandBytes = sizes.Vary("storage.minCachedOperandBytes", 4<<10, 0)
 	// maxPendingBytes bounds the writes that wait for an entry's next read. Beyond it, the entry is dropped.
@@ -70,12 +73,12 @@ type headerEntry struct {
 
 // seekableHeader is an immutable header.
 type seekableHeader struct {
-	rest   row.Header // without Ranges
-	ranges *rangeTree // may still have tombstones at or below rest.Deletion
+	rest   row.Header      // without Ranges
+	ranges *rangetree.Tree // may still have tombstones at or below rest.Deletion
 }
 
 // with returns the merge of h and some encoded headers. It aliases none of their bytes.
-func (h *seekableHeader) with(operands [][]byte, cost *headerCost) (*seekableHeader, error) {
+func (h *seekableHeader) with(operands [][]byte, cost *rangetree.Cost) (*seekableHeader, error) {
 	merged, err := row.MergeHeaders(nil, operands...)
 	if err != nil {
 		return nil, err
@@ -84,13 +87,13 @@ func (h *seekableHeader) with(operands [][]byte, cost *headerCost) (*seekableHea
 	if err != nil {
 		return nil, err
 	}
-	cost.add(len(added.Ranges), len(merged))
+	cost.Add(len(added.Ranges), len(merged))
 	next := *h
-	if next.ranges == nil || next.ranges.newest <= added.Deletion {
-		next.ranges = newRangeTree(added.Ranges)
+	if next.ranges == nil || next.ranges.Newest() <= added.Deletion {
+		next.ranges = rangetree.New(added.Ranges)
 	} else {
 		for _, r := range added.Ranges {
-			next.ranges = next.ranges.with(r, cost)
+			next.ranges = next.ranges.With(r, cost)
 		}
 	}
 	if added.Ranges = nil; added.IsEmpty() {
@@ -106,7 +109,7 @@ func (h *seekableHeader) memory() int {
 	if h.ranges == nil {
 		return len(h.rest.Static)
 	}
-	return len(h.rest.Static) + h.ranges.memory
+	return len(h.rest.Static) + h.ranges.Memory()
 }
 
 // find returns a partition's entry, or nil.
@@ -127,7 +130,7 @@ func (c *headerCache) admit(prefix []byte) {
 		c.mu.entries = map[string]*headerEntry{}
 	}
 	if c.mu.entries[string(prefix)] == nil {
-		entry := &headerEntry{key: append(bytes.Clone(prefix), markerHeader)}
+		entry := &headerEntry{key: append(bytes.Clone(prefix), keys.MarkerHeader)}
 		entry.used.Store(c.clock.Add(1))
 		entry.changed.Store(entry.used.Load())
 		c.mu.entries[string(prefix)] = entry
@@ -198,7 +201,7 @@ func (c *headerCache) follow(w *write, ms []row.Mutation, failed bool) {
 		if len(m.Header) == 0 {
 			continue
 		}
-		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		entry := c.find(w.prefix)
 		if entry == nil {
 			continue
@@ -243,15 +246,15 @@ func (r *reader) mayUseHeaderCache() bool {
 
 // newIterator opens the reader's iterator. If the cache has the header that the iterator sees, it sets r.cached, and
 // the iterator has only the rows. A pin can use a header that has not changed since.
-func (r *reader) newIterator(from source) (it iterator, err error) {
+func (r *reader) newIterator(from source) (it lend.Iterator, err error) {
 	if r.spec.Local.Once && r.spec.Key == nil {
 		var uncached *pebble.Iterator
 		uncached, r.disk.buffers, err = direct.NewUncachedIter(from.NewIter, &r.bounds)
-		return lending(uncached, err)
+		return lend.Iter(uncached, err)
 	}
 	if r.cached != nil { // a rowReader has kept it
-		r.lower[len(r.prefix)] = markerRow
-		return lending(from.NewIter(&r.bounds))
+		r.lower[len(r.prefix)] = keys.MarkerRow
+		return lend.Iter(from.NewIter(&r.bounds))
 	}
 	var entry *headerEntry
 	pin, pinned := from.(*pinSource)
@@ -259,19 +262,19 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 		entry = r.core.headers.find(r.prefix)
 	}
 	if entry == nil {
-		return lending(from.NewIter(&r.bounds))
+		return lend.Iter(from.NewIter(&r.bounds))
 	}
 	if it, err = r.openCached(entry); err == nil && pinned {
 		if entry.changed.Load() > pin.headerClock {
 			r.cached = nil
 		}
 		if err = it.Close(); err == nil {
-			it, err = lending(from.NewIter(&r.bounds))
+			it, err = lend.Iter(from.NewIter(&r.bounds))
 		}
 	}
 	if err == nil && r.cached != nil {
 		fault.HeaderCache.Take()
-		r.lower[len(r.prefix)] = markerRow
+		r.lower[len(r.prefix)] = keys.MarkerRow
 		it.SetBounds(r.lower, r.upper) // a step back from the first row must not stop on the header
 	}
 	return it, err
@@ -279,7 +282,7 @@ func (r *reader) newIterator(from source) (it iterator, err error) {
 
 // openCached opens an iterator over the present state, and sets r.cached to the header that it sees. r.cached stays nil
 // if the entry was dropped meanwhile.
-func (r *reader) openCached(entry *headerEntry) (iterator, error) {
+func (r *reader) openCached(entry *headerEntry) (lend.Iterator, error) {
 	cache := &r.core.headers
 	entry.used.Store(cache.clock.Add(1))
 	entry.updating.Lock()
@@ -307,10 +310,10 @@ func (r *reader) openCached(entry *headerEntry) (iterator, error) {
 
 // openBetweenWrites opens an iterator that sees exactly the writes that the entry has. It waits for writers only if the
 // partition is being written.
-func (r *reader) openBetweenWrites(entry *headerEntry) (it iterator, pending [][]byte, ok bool, err error) {
+func (r *reader) openBetweenWrites(entry *headerEntry) (it lend.Iterator, pending [][]byte, ok bool, err error) {
 	e := r.core
 	open := func() {
-		it, err = lending(e.db.NewIter(&r.bounds))
+		it, err = lend.Iter(e.db.NewIter(&r.bounds))
 		pending, ok = e.headers.pendingOf(entry)
 	}
 	word := e.doubt.wordOf(r.spec)
@@ -328,7 +331,7 @@ func (r *reader) openBetweenWrites(entry *headerEntry) (it iterator, pending [][
 }
 
 // loadHeader reads the header under a key, which may be absent.
-func loadHeader(it iterator, key []byte, cost *headerCost) (*seekableHeader, error) {
+func loadHeader(it lend.Iterator, key []byte, cost *rangetree.Cost) (*seekableHeader, error) {
 	header := &seekableHeader{rest: row.EmptyHeader}
 	if !it.SeekPrefixGE(key) || !bytes.Equal(it.Key(), key) {
 		return header, it.Error()

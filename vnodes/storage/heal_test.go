@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -322,7 +323,7 @@ func TestDamagedSeriesHealWhileTheEngineServes(t *testing.T) {
 		for i := range 100 {
 			check(t, applySeries(e, points(50_000, 50_002, fmt.Sprint(i))))
 		}
-		check(t, e.series.pack(t.Context(), e.series.all()[seriesTable], false))
+		check(t, e.series.Pack(t.Context(), e.series.All()[seriesTable], false))
 		want := readAll(t, e, all)
 		check(t, disk.FlipBit(fs, largestFile(e), at))
 		check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
@@ -403,8 +404,8 @@ func TestAnUnreadableSectorIsDamage(t *testing.T) {
 func TestAScrubVerifiesTheManifest(t *testing.T) {
 	fs := disk.Crashable()
 	e := layered(t, fs)
-	number, _ := e.fs.witness.manifest()
-	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, manifestName(number)), 0.5))
+	number, _ := e.fs.witness.Manifest()
+	check(t, disk.FlipBit(fs, fs.PathJoin(e.dir, storefile.ManifestName(number)), 0.5))
 	scrubbed(t, e)
 	if damage := must(e.Integrity.Examine(t.Context())); len(damage) != 1 || !damage[0].System {
 		t.Error(damage)

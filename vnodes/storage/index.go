@@ -11,10 +11,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// The key of an entry. It has no value, and fits the comparer as a row's key does (key.go), with the term in the place of the partition key:
+// The key of an entry. It has no value, and fits the comparer as a row's key does (keys/keys.go), with the term in the place of the partition key:
 //
 //	| index u32 BE | 0 u64 | term, escaped, 0x00 0x01 | 2 u8 | token u64 BE, sign bit flipped | partition key, escaped, 0x00 0x01 | clustering |
 //	'--------- prefix: one term ----------------------'        '------------ the row's key, without table and marker -----------------------'
@@ -26,7 +28,7 @@ import (
 type Indexes struct {
 	part
 	rows    pageReader
-	vectors *vectorIndexes
+	vectors *vectors.Searcher
 	sync    func() error // Engine.Sync
 
 	turns   rowTurns
@@ -42,7 +44,7 @@ type Indexes struct {
 	rowsChecked atomic.Int64 // by the sweeper
 }
 
-func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectorIndexes, sync func() error) {
+func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectors.Searcher, sync func() error) {
 	si.engineCore, si.rows, si.vectors, si.sync = core, rows, vectors, sync
 	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
 	si.doubted, si.met = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -59,6 +61,7 @@ func (si *Indexes) start(still bool) {
 type index struct {
 	storeapi.Index
 	*indexState
+	vectors *vectors.Index // with Vector
 }
 
 // indexState outlasts changes of the schema that leave the index as it is.
@@ -68,8 +71,6 @@ type indexState struct {
 	place atomic.Uint64 // how many tokens its build has passed
 	since time.Time     // when this process heard of it
 	walk  indexWalk
-
-	vectors *vectorIndex // with Vector
 }
 
 // appendTerm appends the prefix that all entries of a value share.
@@ -79,7 +80,7 @@ func (x *index) appendTerm(dst, value []byte) []byte {
 	dst = slices.Grow(dst, min(len(value), storeapi.MaxTermBytes)+usualOverhead)
 	var term [storeapi.MaxTermBytes]byte
 	n := copy(term[:], x.Term(dst[len(dst):], value))
-	return appendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
+	return keys.AppendPrefix(dst, x.ID, vnodes.MinToken, term[:n])
 }
 
 // addEntries adds the entries of a row's cells, or of a partition's statics, to a batch. prefix is the partition's. key is scratch, which it gives back.
@@ -115,7 +116,7 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 		if at, ok := x.Place(partition, clustering, v, ever); ok {
 			key = x.appendPlace(key[:0], &at)
 			n := len(key)
-			key = append(append(key, prefix[storageBytes:]...), clustering...)
+			key = append(append(key, prefix[keys.StorageBytes:]...), clustering...)
 			f(key[:n], key[n:])
 		}
 		return key
@@ -138,8 +139,8 @@ func (x *index) entries(key, prefix, partition, clustering []byte, v row.View, f
 
 // appendEntry appends the key of a value's entry for a row. prefix is that of the row's partition.
 func (x *index) appendEntry(dst, value, prefix, clustering []byte) []byte {
-	dst = append(x.appendTerm(dst, value), markerRow)
-	return append(append(dst, prefix[storageBytes:]...), clustering...)
+	dst = append(x.appendTerm(dst, value), keys.MarkerRow)
+	return append(append(dst, prefix[keys.StorageBytes:]...), clustering...)
 }
 
 // addEntries adds the entries of what is in the batch.
@@ -147,7 +148,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	var key []byte
 	var all *[]*index  // of the last mutation's table
 	var blind []*index // those of them without ReadsRows
-	w.vectors = vectorWrites{}
+	w.vectors = vectors.Writes{}
 	for i := range ms {
 		m := &ms[i]
 		indexes := tables.kinds.get(m.Storage).indexes.Load()
@@ -160,14 +161,18 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 				blind = slices.DeleteFunc(slices.Clone(blind), readsRows)
 			}
 		}
-		w.prefix = appendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // one that can't be read has no cells to be found by
 			key = addEntries(w.batch, blind, true, key, w.prefix, m.Key, nil, header.Static)
 		}
 		for j := range m.Rows {
 			key = addEntries(w.batch, blind, false, key, w.prefix, m.Key, m.Rows[j].Clustering, m.Rows[j].Fragment)
-			w.addVectors(blind, &m.Rows[j])
+			for _, x := range blind {
+				if x.Vector != nil {
+					w.vectors.Add(x.vectors, w.batch, w.prefix, &m.Rows[j])
+				}
+			}
 		}
 	}
 }
@@ -184,16 +189,18 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 	for _, x := range change.Indexes {
 		t := next.kinds.get(x.Table)
 		if t != nil && t.series != nil && x.Static {
-			tags[x.Table] = append(tags[x.Table], &index{x, &indexState{}}) // never ready, so no read looks for entries
+			tags[x.Table] = append(tags[x.Table], &index{Index: x, indexState: &indexState{}}) // never ready, so no read looks for entries
 		}
 		if t == nil || t.memory != nil || t.series != nil {
 			continue // memory tables and series tables are scanned
 		}
-		kept := &index{x, &indexState{since: time.Now()}}
+		kept := &index{Index: x, indexState: &indexState{since: time.Now()}}
+		var keptVectors *vectors.Index
 		if was := old.indexes[x.ID]; was != nil && was.Table == x.Table && was.Column == x.Column && !was.gone.Load() {
-			kept.indexState = was.indexState
-		} else if x.Vector != nil {
-			if err := si.vectors.open(kept); err != nil {
+			kept.indexState, keptVectors = was.indexState, was.vectors
+		}
+		if x.Vector != nil {
+			if err := si.openVectors(kept, keptVectors); err != nil {
 				return err
 			}
 		}
@@ -215,7 +222,7 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 		if now := next.indexes[was.ID]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
 			if was.Vector != nil {
-				si.vectors.lists.retireAll(was)
+				si.vectors.Drop(was.vectors)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // untimedRows come first, so that a short read never calls the clock.
@@ -99,28 +101,28 @@ func (p *prefetcher) origin(one entry) []byte {
 
 func (p *prefetcher) loadWave() {
 	from, t, blobs := p.from, p.t, p.blobs // so that p stays on its user's stack
-	keys := make([][]byte, len(p.wave))
+	wanted := make([][]byte, len(p.wave))
 	for i, one := range p.wave {
-		keys[i] = append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
+		wanted[i] = append(binary.BigEndian.AppendUint32(nil, uint32(t.id)), p.origin(one)...)
 	}
-	p.overlap.Go(len(keys), func(i int) (size int) {
-		key, n, most := keys[i], splitKey(keys[i]), workers.WaveBytes/len(keys)
+	p.overlap.Go(len(wanted), func(i int) (size int) {
+		key, n, most := wanted[i], keys.Split(wanted[i]), workers.WaveBytes/len(wanted)
 		load := func(key []byte) int {
 			// A full cache may evict a block at the next insertion, unless the block has had a hit.
 			loadBlocksOf(from, blobs, key, most)
 			return loadBlocksOf(from, blobs, key, most)
 		}
 		if t.headers.Load() {
-			size = load(slices.Concat(key[:n], []byte{markerHeader}))
+			size = load(slices.Concat(key[:n], []byte{keys.MarkerHeader}))
 		}
-		return size + load(slices.Insert(key, n, markerRow))
+		return size + load(slices.Insert(key, n, keys.MarkerRow))
 	})
 }
 
 // loadBlocksOf brings a key into the block cache, and its value unless that has more than most bytes. It returns the
 // value's size. It ignores errors, because the read that follows meets them too.
 func loadBlocksOf(from source, blobs *blobs, key []byte, most int) int {
-	it, err := lending(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
+	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
 	if err != nil {
 		return 0
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -91,7 +93,7 @@ func (a *audit) someRows() (done bool, err error) {
 		return false, err
 	}
 	a.owner.space.wrote(missing.Len())
-	return done, a.owner.applyBuilt(a.x, missing)
+	return done, a.owner.applyBuilt(&a.x.gone, missing)
 }
 
 // lookFor adds those of the wanted entries to missing that the index lacks. The entries of a row are adjacent.
@@ -171,7 +173,7 @@ func (a *audit) lost(entries []entry) (lost []entry, err error) {
 }
 
 func hasEntry(from getter, one entry) (bool, error) {
-	value, closer, err := lendingValue(from.Get(one.key))
+	value, closer, err := lend.Value(from.Get(one.key))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	}
@@ -189,6 +191,6 @@ func (a *audit) someEntries() (done bool, err error) {
 		return false, err
 	}
 	a.found.Stale, err = s.findStale(a.x, a.row.t, entries, a.fix && a.owner.space.admit() == nil)
-	_, end := tableSpan(a.id)
+	_, end := keys.TableSpan(a.id)
 	return bytes.Equal(a.next, end), err
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // mergedTermBytes bounds the memory of a termMerge. It has room for about 100,000 terms.
@@ -35,11 +37,11 @@ func (x *index) hasManyTerms() bool {
 // nextEntries returns the entries for one step of a walk or an audit that has checked all before from. Once they are
 // checked, so are all before next. A caller that fails to check them must not use the merge again.
 func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries []entry, next []byte, err error) {
-	lower, upper := tableSpan(x.ID)
+	lower, upper := keys.TableSpan(x.ID)
 	if bytes.Compare(from, lower) > 0 {
 		lower = from
 	}
-	it, err := lending(s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	it, err := lend.Iter(s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -64,7 +66,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 }
 
 // keyOr returns a copy of an iterator's key, or end if it has none.
-func keyOr(it iterator, end []byte) []byte {
+func keyOr(it lend.Iterator, end []byte) []byte {
 	if it.Valid() {
 		return bytes.Clone(it.Key())
 	}
@@ -72,22 +74,22 @@ func keyOr(it iterator, end []byte) []byte {
 }
 
 // begin collects the first entry of as many terms as fit, and leaves the iterator at the next term.
-func (m *termMerge) begin(s *indexSweep, it iterator) error {
+func (m *termMerge) begin(s *indexSweep, it lend.Iterator) error {
 	var seek []byte
 	for ok, size := it.First(), 0; ok && size < mergedTermBytes && s.ended() == nil; ok = it.SeekGE(seek) {
 		s.task.Checkpoint()
 		key := bytes.Clone(it.Key())
-		term := key[:splitKey(key)]
+		term := key[:keys.Split(key)]
 		m.heads = append(m.heads, foundEntry{key, len(term) + 1})
 		size += len(key) + mergedTermOverhead
-		seek = appendPrefixEnd(seek[:0], term)
+		seek = keys.AppendPrefixEnd(seek[:0], term)
 	}
 	heap.Init(&m.heads)
 	return cmp.Or(it.Error(), s.ended())
 }
 
 // take returns the entries of the next rows: walkEntries, and the rest of the last row.
-func (m *termMerge) take(s *indexSweep, it iterator) (entries []entry, _ error) {
+func (m *termMerge) take(s *indexSweep, it lend.Iterator) (entries []entry, _ error) {
 	var lastRow, seek []byte
 	for len(m.heads) > 0 && (len(entries) < walkEntries || bytes.Equal(m.heads[0].place(), lastRow)) {
 		s.task.Checkpoint()

@@ -16,6 +16,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -188,7 +191,7 @@ func (s *indexSweep) eachRow(x *index, r *rowReader, entries []entry, read func(
 // A row gains an entry only by a write that has the entry in its batch. Such a write is visible before the row is read,
 // or it takes the entry off the watch, or it is applied after the removal. So no live entry is removed.
 func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool) (int, error) {
-	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && isModelKey(one.key) })
+	entries = slices.DeleteFunc(slices.Clone(entries), func(one entry) bool { return x.Vector != nil && vectors.IsModelKey(one.key) })
 	slices.SortFunc(entries, func(a, b entry) int {
 		return cmp.Or(bytes.Compare(x.origin(a), x.origin(b)), compareKeys(a, b))
 	})
@@ -257,9 +260,9 @@ func (x *index) origin(one entry) []byte {
 		return one.value
 	}
 	if x.Vector != nil {
-		return one.key[splitKey(one.key)+1 : len(one.key)-hashBytes]
+		return vectors.OriginOf(one.key)
 	}
-	return one.key[splitKey(one.key)+1:]
+	return one.key[keys.Split(one.key)+1:]
 }
 
 // lacking returns those of some entries that the row which r has located lacks. The entries ascend.
@@ -277,7 +280,7 @@ func (x *index) lacking(r *rowReader, entries []entry) (lacking []entry, _ error
 		})
 	}
 	for i, one := range entries {
-		if !has[i] && (x.Vector == nil || !x.hasVectorOf(v, one.key)) {
+		if !has[i] && (x.Vector == nil || !x.vectors.HasVectorOf(v, one.key)) {
 			lacking = append(lacking, one)
 		}
 	}
@@ -295,18 +298,18 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	b := s.db.NewBatch()
-	var pending pendingChanges
+	var pending deadrun.Pending
 	for _, one := range entries {
 		if !watch.unwritten[string(one.key)] {
 			continue
 		}
 		if x.Vector != nil {
-			s.vectors.noteChange(x)
+			s.vectors.NoteChange(x.vectors)
 		}
-		pending = append(pending, s.dead.beginRemoval(one.key)...)
+		pending = append(pending, s.dead.BeginRemoval(one.key)...)
 		_ = b.Delete(one.key, nil) // fails only for indexed batches
 	}
-	defer pending.end()
+	defer pending.End()
 	return errors.Join(s.verdict(s.db.Apply(b, pebble.NoSync)), b.Close())
 }
 
@@ -327,7 +330,7 @@ func (s *indexSweep) noteRemoved(x *index, entries []entry) {
 }
 
 // passRemoved walks over the tombstones that many removals have left in Pebble. That makes them dead runs
-// (TOMBSTONES.md), which even the first query skips.
+// (deadrun/DESIGN.md), which even the first query skips.
 func (s *indexSweep) passRemoved() (err error) {
 	for _, id := range slices.Sorted(maps.Keys(s.removed)) {
 		span := s.removed[id]
@@ -344,13 +347,13 @@ func (s *indexSweep) passRemoved() (err error) {
 // passSpan passes a span in both directions. A cursor skips only the runs that begin at its live entry, so the span is
 // first widened to the live entries around it.
 func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	lower, err := s.pass(storeapi.Slice{Start: lower, End: span.first}, true, 0)
 	if err == nil {
 		upper, err = s.pass(storeapi.Slice{Start: span.last, End: upper}, false, 0)
 	}
 	for i, backward := range []bool{false, true, false} { // the first pass gives the index dead runs, if they pay
-		if err == nil && (i == 0 || s.dead.all()[id] != nil) {
+		if err == nil && (i == 0 || s.dead.Of(id) != nil) {
 			_, err = s.pass(storeapi.Slice{Start: lower, End: upper}, backward, span.count)
 		}
 	}
@@ -359,7 +362,7 @@ func (s *indexSweep) passSpan(id row.StorageID, span removedSpan) error {
 
 // pass moves a cursor past at most so many live entries, and returns the key or the bound at which it has stopped.
 func (s *indexSweep) pass(span storeapi.Slice, backward bool, live int) (stop []byte, err error) {
-	it, err := openEntries(s.db, s.viewDead(s.db, tableOf(span.Start)), span.Start, span.End, backward)
+	it, err := openEntries(s.db, s.viewDead(s.db, keys.TableOf(span.Start)), span.Start, span.End, backward)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -53,7 +55,7 @@ type indexWalk struct {
 }
 
 func walkKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(appendSystemKey(nil, spaceEngine, walkPrefix), uint32(id))
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, walkPrefix), uint32(id))
 }
 
 // noteMissed counts changes of a table that may have left stale entries, and are in no epoch.
@@ -81,7 +83,7 @@ func (si *Indexes) loadWalk(x *index) error {
 	if w.loaded {
 		return nil
 	}
-	value, closer, err := lendingValue(si.db.Get(walkKey(x.ID)))
+	value, closer, err := lend.Value(si.db.Get(walkKey(x.ID)))
 	if err == nil {
 		value = bytes.Clone(value)
 		err = closer.Close()
@@ -112,7 +114,7 @@ func (si *Indexes) saveWalk(x *index) error {
 	value = binary.BigEndian.AppendUint64(value, uint64(x.walk.since.Unix()))
 	b := si.db.NewBatch()
 	_ = b.Set(walkKey(x.ID), append(value, x.walk.from...), nil) // fails only for indexed batches
-	if err := errors.Join(si.applyBuilt(x, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
+	if err := errors.Join(si.applyBuilt(&x.gone, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
 		return err
 	}
 	return nil
@@ -192,7 +194,7 @@ func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
 	if s.space.admit() != nil {
 		return time.Minute, nil
 	}
-	lower, upper := tableSpan(x.ID)
+	lower, upper := keys.TableSpan(x.ID)
 	if w.from == nil {
 		if w.since.IsZero() {
 			w.since = time.Now()

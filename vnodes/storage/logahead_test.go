@@ -13,6 +13,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -29,8 +31,8 @@ func TestLogAhead(t *testing.T) {
 	check(t, os.CopyFS(left, os.DirFS(filepath.Join(dir, "data"))))
 	check(t, e.Close())
 	log, b, number := newestLog(t, left)
-	end := recordsEnd(b, uint32(number))
-	if ahead := len(b) - end; ahead == 0 || ahead > 2*aheadBytes || !allZero(b[end:]) {
+	end := wal.RecordsEnd(b, uint32(number))
+	if ahead := len(b) - end; ahead == 0 || ahead > 2*wal.AheadBytes || !allZero(b[end:]) {
 		t.Errorf("%d bytes follow the records, which end at %d", ahead, end)
 	}
 	b[end-5000] ^= 1 // synced: witnesses behind it say so
@@ -52,7 +54,7 @@ func newestLog(t *testing.T, dir string) (name string, b []byte, number uint64) 
 	entries, err := os.ReadDir(dir)
 	check(t, err)
 	for _, entry := range entries {
-		if n, ok := logNumber(entry.Name()); ok && n >= number {
+		if n, ok := storefile.LogNumber(entry.Name()); ok && n >= number {
 			name, number = entry.Name(), n
 		}
 	}

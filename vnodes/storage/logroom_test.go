@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -21,7 +23,7 @@ func TestLogsTakeTheirRoom(t *testing.T) {
 		entries, err := os.ReadDir(dir)
 		check(t, err)
 		for _, entry := range entries {
-			if _, ok := logNumber(entry.Name()); ok {
+			if _, ok := storefile.LogNumber(entry.Name()); ok {
 				info, err := entry.Info()
 				check(t, err)
 				logs++
@@ -30,7 +32,7 @@ func TestLogsTakeTheirRoom(t *testing.T) {
 		}
 		return logs, taken
 	}
-	if logs, taken := usage(); logs < 3 || taken > 2000*1100+logs*2*aheadBytes {
+	if logs, taken := usage(); logs < 3 || taken > 2000*1100+logs*2*wal.AheadBytes {
 		t.Errorf("%d logs of 2 MB of rows take %d bytes", logs, taken)
 	}
 	check(t, e.Close())

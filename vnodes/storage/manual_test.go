@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 // busyNode stands in for the scheduler of a saturated node: compactions advance in proportion to their weight.
@@ -53,7 +53,7 @@ func TestAManualCompactionEndsOnABusyNode(t *testing.T) {
 			}
 		})
 		time.Sleep(2 * time.Minute)
-		lower, upper := tableSpan(testTable)
+		lower, upper := keys.TableSpan(testTable)
 		check(t, e.compactSpan(ctx, lower, upper))
 		stop()
 		time.Sleep(time.Hour)
@@ -107,21 +107,6 @@ func TestASweepOnAFullDiskFinishesSlowCompactions(t *testing.T) {
 			t.Errorf("the sweep has freed %d ends of the table, want both", freed)
 		}
 	})
-}
-
-func TestAWholeTableIsCompactedInPieces(t *testing.T) {
-	var groups []zoneGroup
-	for i := range byte(5) {
-		groups = append(groups, zoneGroup{lower: []byte{i}, upper: []byte{i + 1}, bytes: maxJoinedBytes / 2, garbage: maxJoinedBytes})
-	}
-	c := compactor{part: part{engineCore: &engineCore{}}}
-	var bounds []byte
-	for _, g := range c.worthwhile(groups) {
-		bounds = slices.Concat(bounds, g.lower, g.upper)
-	}
-	if want := []byte{0, 2, 2, 4, 4, 5}; !slices.Equal(bounds, want) {
-		t.Errorf("the pieces have the bounds %v, want %v", bounds, want)
-	}
 }
 
 func TestOnlyAWaitForPebblesOwnCompactionsIsOverdue(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -87,7 +89,7 @@ func (m *Tablespaces) storedFiles() ([]storedFile, error) {
 			continue
 		}
 		delete(located, f.name) // of virtual SSTables that share a file, the first decides
-		id := tableOfBound(files[i].Smallest.UserKey)
+		id := keys.TableOfBound(files[i].Smallest.UserKey)
 		if f.home = f.at; l != nil {
 			f.home, f.mixed = l.homeOf(&files[i])
 		}
@@ -112,12 +114,12 @@ func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string
 	sizes := make(map[uint64]uint64, len(known))
 	defer m.blobSizes.Store(sizes)
 	for i := range files {
-		id := tableOfBound(files[i].Smallest.UserKey)
+		id := keys.TableOfBound(files[i].Smallest.UserKey)
 		for _, number := range blobsOf(&files[i]) {
 			if _, listed := sizes[number]; listed { // many SSTables refer to it
 				continue
 			}
-			f := storedFile{name: blobName(number)}
+			f := storedFile{name: storefile.BlobName(number)}
 			if f.at = located[f.name]; f.at == "" {
 				continue
 			}

@@ -21,6 +21,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -142,8 +144,8 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		FS:                          fs,
 		Lock:                        e.lock,
 		Cache:                       e.cache,
-		Comparer:                    comparer,
-		Merger:                      merger,
+		Comparer:                    keys.Comparer,
+		Merger:                      keys.Merger,
 		FormatMajorVersion:          formatMajorVersion,
 		Logger:                      pebbleLogger{e},
 		EventListener:               e.eventListener(),
@@ -163,7 +165,7 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		p.Levels[i].IndexBlockSize = indexBlockBytes
 		p.Levels[i].FilterPolicy = upperFilters{bloomBits, &e.blobs}
 	}
-	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(endsWithHeaderMarker))
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(keys.EndsWithHeaderMarker))
 	p.Levels[lastLevel].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	p.ApplyCompressionSettings(e.compression.settings)
 	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
@@ -205,7 +207,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 				e.suspects.retryDue.Store(!direct.Enabled())
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", storeapi.ErrCorrupt, corruptPath(err, e.dir), err))
-			case isNoSpace(err):
+			case storefile.IsNoSpace(err):
 				e.placement.ranOut.Store(time.Now().UnixNano())
 				e.space.ranOut()
 				if !e.fs.opened.Load() { // Pebble opens only once it has flushed the log

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -13,7 +15,7 @@ import (
 type pin struct {
 	*Snapshot
 	tables map[row.StorageID]pinnedTable
-	dead   map[row.StorageID]deadMoment
+	dead   map[row.StorageID]deadrun.Moment
 
 	headerClock uint64 // of the header cache
 }
@@ -28,7 +30,7 @@ type pinnedTable struct {
 type pinSource struct {
 	source
 	pinnedTable
-	dead        map[row.StorageID]deadMoment
+	dead        map[row.StorageID]deadrun.Moment
 	headerClock uint64
 }
 
@@ -37,7 +39,7 @@ var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
 func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
-	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.moments()}, e.Integrity.Loss()
+	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.Moments()}, e.Integrity.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -55,7 +57,7 @@ func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
 			e.seals.noteWrites(t)
 		}
 		if c := t.changed.Load(); c != nil {
-			pinned.version = c.snapshot().version()
+			pinned.version = c.Snapshot().Version()
 		}
 		p.tables[id] = pinned
 		return true
@@ -69,7 +71,7 @@ func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
 	p.headerClock = e.headers.clock.Load()
 	p.Snapshot = &Snapshot{e: e, loss: loss}
 	// This comes last, so that all that was noted is older. A pin has no series tables, and needs none of their heads.
-	p.take(func() *pinned { return &pinned{Snapshot: e.db.NewSnapshot()} })
+	p.take(func() *seriesstore.Snapshot { return &seriesstore.Snapshot{Snapshot: e.db.NewSnapshot()} })
 	return p
 }
 

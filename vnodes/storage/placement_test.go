@@ -18,6 +18,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -68,7 +70,7 @@ func wantPlaced(t *testing.T, e *Engine, id row.StorageID, dir string) {
 	files := must(e.files())
 	for i := range files {
 		f := &files[i]
-		if path := e.placement.realPath(e.pathOf(f)); tableOf(f.Smallest.UserKey) <= id && id <= tableOf(f.Largest.UserKey) &&
+		if path := e.placement.realPath(e.pathOf(f)); keys.TableOf(f.Smallest.UserKey) <= id && id <= keys.TableOf(f.Largest.UserKey) &&
 			!strings.HasPrefix(path, dir) {
 			t.Errorf("table %d has keys in %s", id, path)
 		}
@@ -163,10 +165,11 @@ func TestOldWindowsMove(t *testing.T) {
 				settleMoves()
 				files := must(e.files())
 				for window := range int64(4) {
-					at, found := windowAt(&d, window*d.Window), false
+					at, found := seriesstore.WindowAt(&d, window*d.Window), false
 					for i := range files {
 						f := &files[i]
-						if tableOf(f.Smallest.UserKey) != seriesTable || at < areaOf(f.Smallest.UserKey) || at > areaOf(f.Largest.UserKey) {
+						if keys.TableOf(f.Smallest.UserKey) != seriesTable ||
+							at < seriesstore.AreaOf(f.Smallest.UserKey) || at > seriesstore.AreaOf(f.Largest.UserKey) {
 							continue
 						}
 						path := e.placement.realPath(e.pathOf(f))

@@ -20,6 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -79,8 +81,8 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 	defer e.leave()
 	defer p.steps.End()
 	defer budget.Recover(&err, "preparing rows")
-	lower, upper := tableSpan(p.table.id)
-	stored, err := lending(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	lower, upper := keys.TableSpan(p.table.id)
+	stored, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 	if err != nil {
 		return err
 	}
@@ -107,20 +109,20 @@ func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
 	return p.e.verdict(p.e.db.Apply(w.batch, pebble.NoSync))
 }
 
-func (p *preparedRows) addRows(m *row.Mutation, stored iterator) error {
+func (p *preparedRows) addRows(m *row.Mutation, stored lend.Iterator) error {
 	p.table.seeRows(m)
-	p.key = appendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
+	p.key = keys.AppendPrefix(p.key[:0], m.Storage, m.Token, m.Key)
 	prefix := len(p.key)
 	if continues := bytes.HasPrefix(p.rows.last, p.key); continues && !bytes.Equal(m.Header, p.header) {
 		return errors.New("the parts of a partition have different headers")
 	} else if p.header = append(p.header[:0], m.Header...); !continues && len(m.Header) > 0 {
 		p.overwritten++
-		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, markerHeader), m.Header)); err != nil {
+		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, keys.MarkerHeader), m.Header)); err != nil {
 			return err
 		}
 	}
 	for _, r := range m.Rows {
-		p.key = append(append(p.key[:prefix], markerRow), r.Clustering...)
+		p.key = append(append(p.key[:prefix], keys.MarkerRow), r.Clustering...)
 		if p.indexes != nil && stored.Valid() && bytes.Compare(stored.Key(), p.key) <= 0 &&
 			stored.SeekGE(p.key) && bytes.Equal(stored.Key(), p.key) {
 			p.overwritten++
@@ -145,7 +147,7 @@ func (p *preparedRows) allowHeaders() error {
 		return nil
 	}
 	t.headers.Store(true)
-	err := p.e.verdict(p.e.db.Set(appendSystemKey(nil, spaceEngine, headersName(t.id)), nil, pebble.Sync))
+	err := p.e.verdict(p.e.db.Set(keys.AppendSystem(nil, keys.SpaceEngine, headersName(t.id)), nil, pebble.Sync))
 	if err == nil {
 		t.headersLogged.Store(true)
 	}
@@ -203,7 +205,7 @@ func (p *preparedRows) Commit() error {
 	}
 	defer e.leave()
 	for _, x := range p.indexes {
-		defer e.dead.suspend(x.ID)()
+		defer e.dead.Suspend(x.ID)()
 	}
 	groups := slices.Clone(p.runs) // A crash between two groups leaves only entries, which do no harm.
 	groups[len(groups)-1] = slices.Concat(groups[len(groups)-1], p.rows.paths)
@@ -234,7 +236,7 @@ func (p *preparedRows) admit(t *table) error {
 	for _, watch := range log.watches { // The files may have any entry of the table.
 		watched := len(watch.unwritten)
 		maps.DeleteFunc(watch.unwritten, func(key string, _ bool) bool {
-			x := now.indexes[tableOf([]byte(key))]
+			x := now.indexes[keys.TableOf([]byte(key))]
 			return x != nil && x.Table == t.id
 		})
 		missed += int64(watched - len(watch.unwritten))
@@ -266,7 +268,7 @@ type preparedFiles struct {
 
 func (f *preparedFiles) add(key, value []byte) error {
 	p := f.owner
-	if f.writer != nil && tableOf(key) != tableOf(f.last) { // Indexes are dropped one by one.
+	if f.writer != nil && keys.TableOf(key) != keys.TableOf(f.last) { // Indexes are dropped one by one.
 		if err := f.endFile(); err != nil {
 			return err
 		}

@@ -20,6 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/rangetree"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -54,7 +56,7 @@ func (e *Engine) readStored(ctx context.Context, spec *storeapi.ReadSpec, buf []
 		return e.Indexes.readView(ctx, spec, buf)
 	}
 	if spec.Nearest != nil {
-		return e.vectors.readNearest(ctx, spec, buf)
+		return e.Vectors.ReadNearest(ctx, spec, buf)
 	}
 	if spec.Samples != 0 && e.series.hasSamples(spec) {
 		return e.readSamples(ctx, spec, buf)
@@ -213,8 +215,8 @@ type reader struct {
 	// Range tombstones.
 	core       *engineCore     // nil: the read doesn't use the header cache
 	cached     *seekableHeader // nil: the cursor reads the header
-	leaf       *rangeLeaf      // of cached, whose tombstones are in header
-	cost       headerCost
+	leaf       *rangetree.Leaf // of cached, whose tombstones are in header
+	cost       rangetree.Cost
 	extraBytes int // raises byteLimit within this partition
 
 	// Where a page goes on inside its first partition: only rows in [from, to) of it are still to come; nil: no bound.
@@ -289,7 +291,7 @@ func (r *reader) read(ctx context.Context, from source, t *table, spec *storeapi
 	if err != nil {
 		return nil, err
 	}
-	t.tombstones.observe(spec, r.tombstones+int64(r.cost.ranges))
+	t.tombstones.observe(spec, r.tombstones+int64(r.cost.Ranges))
 	r.size.noteRead()
 	if r.stopped {
 		return r.dead.omitted.AppendTo(r.w.Finish(&r.stop)), nil
@@ -312,14 +314,14 @@ func (r *reader) setLimits() {
 func (r *reader) setBounds() (empty bool, err error) {
 	s, after := r.spec, r.spec.After
 	if s.Key != nil {
-		r.prefix = appendPrefix(r.prefix, s.Storage, s.Token, s.Key)
+		r.prefix = keys.AppendPrefix(r.prefix, s.Storage, s.Token, s.Key)
 		r.resumeInside(after)
 		return after != nil && after.Done, nil
 	}
 	if s.Range.Start >= s.Range.End {
 		return false, fmt.Errorf("range (%d, %d] wraps around the ring: split it in two", s.Range.Start, s.Range.End)
 	}
-	r.lower, r.upper = appendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
+	r.lower, r.upper = keys.AppendRangeBounds(r.lower, r.upper, s.Storage, s.Range)
 	r.endUntil(s.Local.Until)
 	if s.Within != nil {
 		r.narrow(s.Within)
@@ -330,10 +332,10 @@ func (r *reader) setBounds() (empty bool, err error) {
 	if after == nil || s.Descending() {
 		return bytes.Compare(r.lower, r.upper) >= 0, nil
 	}
-	r.resumePrefix = appendPrefix(r.resumePrefix, s.Storage, after.Token, after.Key)
+	r.resumePrefix = keys.AppendPrefix(r.resumePrefix, s.Storage, after.Token, after.Key)
 	r.seek = append(r.seek[:0], r.resumePrefix...)
 	if after.Done {
-		r.seek = appendPrefixEnd(r.seek[:0], r.resumePrefix)
+		r.seek = keys.AppendPrefixEnd(r.seek[:0], r.resumePrefix)
 		r.resumePrefix = r.resumePrefix[:0]
 	}
 	if bytes.Compare(r.seek, r.lower) > 0 {
@@ -348,11 +350,11 @@ func (r *reader) endUntil(until *row.Position) {
 	if until == nil {
 		return
 	}
-	end := appendPrefix(nil, r.spec.Storage, until.Token, until.Key)
+	end := keys.AppendPrefix(nil, r.spec.Storage, until.Token, until.Key)
 	if until.Done {
-		end = appendPrefixEnd(nil, end)
+		end = keys.AppendPrefixEnd(nil, end)
 	} else {
-		end = append(append(append(end, markerRow), until.Clustering...), 0) // the next key after Clustering
+		end = append(append(append(end, keys.MarkerRow), until.Clustering...), 0) // the next key after Clustering
 	}
 	if bytes.Compare(end, r.upper) < 0 {
 		r.upper = end
@@ -379,11 +381,11 @@ func (r *reader) resumeInside(after *row.Position) {
 // partitionBounds are the keys between which lies what is asked for of one partition.
 func (r *reader) partitionBounds() {
 	slices := r.spec.Slices
-	r.lower = append(append(r.lower[:0], r.prefix...), markerHeader)
+	r.lower = append(append(r.lower[:0], r.prefix...), keys.MarkerHeader)
 	if n := len(slices); n > 0 && slices[n-1].End != nil {
-		r.upper = append(append(append(r.upper[:0], r.prefix...), markerRow), slices[n-1].End...)
+		r.upper = append(append(append(r.upper[:0], r.prefix...), keys.MarkerRow), slices[n-1].End...)
 	} else {
-		r.upper = appendPrefixEnd(r.upper[:0], r.prefix)
+		r.upper = keys.AppendPrefixEnd(r.upper[:0], r.prefix)
 	}
 }
 
@@ -451,8 +453,8 @@ func (r *reader) readRange() error {
 	for r.ok = r.firstPartition(func() bool { return r.cur.seekGE(r.lower) }); r.ok && !r.stopped; {
 		key := r.cur.key()
 		n := 0
-		if r.token, r.partitionKey, n = parseKey(r.partitionKey[:0], key); n == 0 || n == len(key) {
-			return unknownMarker(key)
+		if r.token, r.partitionKey, n = keys.Parse(r.partitionKey[:0], key); n == 0 || n == len(key) {
+			return keys.UnknownMarker(key)
 		}
 		r.prefix = append(r.prefix[:0], key[:n]...)
 		if !r.spec.Keys.Passes(r.partitionKey) {
@@ -492,14 +494,10 @@ func (r *reader) skipPartition() error {
 	return r.steps.Add(r.ctx, 1)
 }
 
-func unknownMarker(key []byte) error {
-	return fmt.Errorf("%w: the key %v is neither a row nor a partition header", row.ErrCorrupt, keyFormatter(key))
-}
-
 // leavePartition goes to the first entry of the next partition.
 func (r *reader) leavePartition() {
 	if u := r.spec.Local.Until; r.spec.Reverse || (u != nil && !u.Done) { // Pebble refuses NextPrefix when a partition is cut by the upper bound
-		r.ok = r.cur.seekGE(appendPrefixEnd(r.seek[:0], r.prefix))
+		r.ok = r.cur.seekGE(keys.AppendPrefixEnd(r.seek[:0], r.prefix))
 		return
 	}
 	if r.ok && bytes.HasPrefix(r.cur.key(), r.prefix) { // it may be there already
@@ -546,8 +544,8 @@ func (r *reader) readForward() (outside bool, err error) {
 		if !bytes.HasPrefix(key, r.prefix) {
 			return true, nil
 		}
-		if key[head-1] != markerRow {
-			return false, unknownMarker(key)
+		if key[head-1] != keys.MarkerRow {
+			return false, keys.UnknownMarker(key)
 		}
 		clustering := key[head:]
 		if len(slices) > 0 {
@@ -585,7 +583,7 @@ func (r *reader) readForward() (outside bool, err error) {
 
 // seekRow goes to the first row of the partition at or after a clustering key.
 func (r *reader) seekRow(clustering []byte) bool {
-	r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), clustering...)
+	r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), clustering...)
 	if r.spec.Key != nil {
 		return r.cur.seekPrefixGE(r.seek)
 	}
@@ -613,18 +611,18 @@ func (r *reader) sliceBackward(s storeapi.Slice) (done bool, err error) {
 		end = r.to
 	}
 	if end == nil {
-		r.seek = appendPrefixEnd(r.seek[:0], r.prefix)
+		r.seek = keys.AppendPrefixEnd(r.seek[:0], r.prefix)
 	} else {
-		r.seek = append(append(append(r.seek[:0], r.prefix...), markerRow), end...)
+		r.seek = append(append(append(r.seek[:0], r.prefix...), keys.MarkerRow), end...)
 	}
 	head := len(r.prefix) + 1
 	for r.ok = r.cur.seekLT(r.seek); r.ok; r.ok = r.cur.prev() {
 		key := r.cur.key()
-		if !bytes.HasPrefix(key, r.prefix) || key[head-1] == markerHeader || bytes.Compare(key[head:], s.Start) < 0 {
+		if !bytes.HasPrefix(key, r.prefix) || key[head-1] == keys.MarkerHeader || bytes.Compare(key[head:], s.Start) < 0 {
 			return false, nil
 		}
-		if key[head-1] != markerRow {
-			return false, unknownMarker(key)
+		if key[head-1] != keys.MarkerRow {
+			return false, keys.UnknownMarker(key)
 		}
 		if done, err := r.row(key[head:]); done || err != nil {
 			return true, err

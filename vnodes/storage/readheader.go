@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -12,19 +13,14 @@ import (
 // Such a page has room for at least one byte of rows for this many bytes of range tombstones.
 const repeatedHeaderRatio = 4
 
-// headerCost is what a read has decoded of partition headers.
-type headerCost struct{ ranges, bytes int }
-
-func (c *headerCost) add(ranges, bytes int) { c.ranges, c.bytes = c.ranges+ranges, c.bytes+bytes }
-
 // getWithHeader reads one row and its partition's header directly, and puts the cursor on the first that exists.
 // It reports false if that takes an iterator.
 func (r *reader) getWithHeader() bool {
 	if r.direct == nil || r.match != nil || r.core.headers.find(r.prefix) != nil {
 		return false
 	}
-	r.lower = append(append(r.lower[:0], r.prefix...), markerHeader)
-	r.upper = append(append(append(r.upper[:0], r.prefix...), markerRow), r.firstRow()...)
+	r.lower = append(append(r.lower[:0], r.prefix...), keys.MarkerHeader)
+	r.upper = append(append(append(r.upper[:0], r.prefix...), keys.MarkerRow), r.firstRow()...)
 	header, entries, ok := r.direct.GetWithHeader(r.lower, r.upper, minCachedOperandBytes)
 	if !ok {
 		return false
@@ -54,10 +50,10 @@ func (r *reader) readPartition(from source, t *table) error {
 		r.disk.fence = r.lower // liftFence seeks the first row
 	case r.spec.Reverse:
 		if t.headers.Load() {
-			r.ok = r.cur.seekGE(append(append(r.seek[:0], r.prefix...), markerHeader))
+			r.ok = r.cur.seekGE(append(append(r.seek[:0], r.prefix...), keys.MarkerHeader))
 		}
 	case t.headers.Load() || len(start) == 0:
-		r.ok = r.cur.seekPrefixGE(append(append(r.seek[:0], r.prefix...), markerHeader))
+		r.ok = r.cur.seekPrefixGE(append(append(r.seek[:0], r.prefix...), keys.MarkerHeader))
 	default:
 		r.ok = r.seekRow(start)
 	}
@@ -78,7 +74,7 @@ func (r *reader) beginPartition() error {
 	if r.cached != nil {
 		r.header = r.cached.rest
 		r.useHeader()
-	} else if r.ok && r.cur.key()[len(r.prefix)] == markerHeader {
+	} else if r.ok && r.cur.key()[len(r.prefix)] == keys.MarkerHeader {
 		if err := r.decodeHeader(); err != nil {
 			return err
 		}
@@ -109,7 +105,7 @@ func (r *reader) decodeHeader() error {
 	if r.header, err = row.DecodeHeader(r.headerBytes); err != nil {
 		return fmt.Errorf("header of partition %x: %w", r.partitionKey, err)
 	}
-	r.cost.add(len(r.header.Ranges), len(value))
+	r.cost.Add(len(r.header.Ranges), len(value))
 	return nil
 }
 
@@ -180,9 +176,9 @@ func (r *reader) narrowRow(v row.View) row.View {
 
 // covering returns the newest partition or range tombstone over a row. Of a cached header, r.header has one leaf.
 func (r *reader) covering(clustering []byte) int64 {
-	if r.cached != nil && (r.leaf == nil || !r.leaf.span.Holds(clustering)) {
-		if leaf := r.cached.ranges.seek(clustering); leaf != nil && leaf.span.Holds(clustering) {
-			r.leaf, r.header.Ranges = leaf, leaf.decode(&r.cost)
+	if r.cached != nil && (r.leaf == nil || !r.leaf.Span.Holds(clustering)) {
+		if leaf := r.cached.ranges.Seek(clustering); leaf != nil && leaf.Span.Holds(clustering) {
+			r.leaf, r.header.Ranges = leaf, leaf.Decode(&r.cost)
 		}
 	}
 	return r.header.Covering(clustering)

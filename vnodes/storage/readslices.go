@@ -6,6 +6,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/workers"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -42,7 +44,7 @@ func (r *reader) loadSlices(wave []storeapi.Slice) {
 		if s.End != nil {
 			bounds.UpperBound = r.keyOfRow(s.End)
 		}
-		it, err := lending(r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds}))
+		it, err := lend.Iter(r.disk.it.Clone(pebble.CloneOptions{IterOptions: bounds}))
 		if err != nil {
 			break
 		}
@@ -63,5 +65,5 @@ func (r *reader) loadSlices(wave []storeapi.Slice) {
 }
 
 func (r *reader) keyOfRow(clustering []byte) []byte {
-	return slices.Concat(r.prefix, []byte{markerRow}, clustering)
+	return slices.Concat(r.prefix, []byte{keys.MarkerRow}, clustering)
 }

@@ -16,6 +16,9 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -43,40 +46,31 @@ type Rescued struct {
 type RescuedFile struct {
 	File, Why string
 	// Lost has the keys that may have lost a write. Older values of them may show again.
-	Lost []lostKeys
-}
-
-// lostKeys is a range of keys, with both ends.
-type lostKeys struct{ First, Last []byte }
-
-var anyKeys = lostKeys{make([]byte, storageBytes), bytes.Repeat([]byte{0xFF}, storageBytes)}
-
-func (k lostKeys) meets(r pebble.KeyRange) bool {
-	return bytes.Compare(k.First, r.End) < 0 && bytes.Compare(r.Start, k.Last) <= 0
+	Lost []wal.LostKeys
 }
 
 func (f RescuedFile) lostAmong(r pebble.KeyRange) bool {
-	return slices.ContainsFunc(f.Lost, func(k lostKeys) bool { return k.meets(r) })
+	return slices.ContainsFunc(f.Lost, func(k wal.LostKeys) bool { return k.Meets(r) })
 }
 
 // LostEntries reports whether system entries with a prefix may have lost a write.
 func (f RescuedFile) LostEntries(prefix string) bool {
-	return f.lostAmong(entriesWith(spaceSystem, prefix))
+	return f.lostAmong(entriesWith(keys.SpaceSystem, prefix))
 }
 
 // LostSpans returns the parts of a table that may have lost a write with a file.
 func (in *Integrity) LostSpans(f RescuedFile, id row.StorageID) (spans []Span) {
 	whole := wholeTable(id)
-	keys := whole.keys()
+	bounds := whole.keys()
 	for _, k := range f.Lost {
-		if !k.meets(keys) || bytes.Equal(k.Last, keys.Start) { // that is the end of a range deletion
+		if !k.Meets(bounds) || bytes.Equal(k.Last, bounds.Start) { // that is the end of a range deletion
 			continue
 		}
-		if bytes.Compare(k.First, keys.Start) < 0 {
-			k.First = keys.Start
+		if bytes.Compare(k.First, bounds.Start) < 0 {
+			k.First = bounds.Start
 		}
-		if bytes.Compare(k.Last, keys.End) >= 0 {
-			k.Last = appendToken(nil, id, whole.Last)
+		if bytes.Compare(k.Last, bounds.End) >= 0 {
+			k.Last = keys.AppendToken(nil, id, whole.Last)
 		}
 		spans = append(spans, in.spansOf(k.First, k.Last)...)
 	}
@@ -198,13 +192,13 @@ func (r *rescue) path() string { return r.fs.PathJoin(r.dir, rescueFile) }
 
 // load continues an interrupted rescue.
 func (r *rescue) load() error {
-	b, err := readWhole(r.fs, r.path())
+	b, err := storefile.ReadWhole(r.fs, r.path())
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil && !errors.Is(err, storeapi.ErrCorrupt):
 		return err
 	case json.Unmarshal(b, &r.Rescued) != nil || len(r.Files) == 0:
-		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []lostKeys{anyKeys}}}
+		r.Files = []RescuedFile{{r.path(), "the record of an interrupted repair is damaged", []wal.LostKeys{wal.AnyKeys}}}
 	}
 	return nil
 }
@@ -214,7 +208,7 @@ func (r *rescue) save() error {
 	if err != nil {
 		return err
 	}
-	return writeWhole(r.fs, r.path(), b)
+	return storefile.WriteWhole(r.fs, r.path(), b)
 }
 
 func (r *rescue) has(path string) bool {
@@ -222,7 +216,7 @@ func (r *rescue) has(path string) bool {
 }
 
 // note keeps and records a file that is about to be replaced, unless an interrupted rescue has done so.
-func (r *rescue) note(path string, why error, lost []lostKeys) error {
+func (r *rescue) note(path string, why error, lost []wal.LostKeys) error {
 	if r.has(path) {
 		return nil
 	}
@@ -235,30 +229,30 @@ func (r *rescue) note(path string, why error, lost []lostKeys) error {
 }
 
 // replace is step 1 for one file.
-func (r *rescue) replace(path string, content []byte, why error, lost []lostKeys) error {
+func (r *rescue) replace(path string, content []byte, why error, lost []wal.LostKeys) error {
 	if err := r.note(path, why, lost); err != nil {
 		return err
 	}
-	return writeWhole(r.fs, path, content)
+	return storefile.WriteWhole(r.fs, path, content)
 }
 
 // replaceSSTables is step 2.
 func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
 	files, err := in.files()
-	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return tableOfBound(f.Smallest.UserKey) != 0 })
+	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return keys.TableOfBound(f.Smallest.UserKey) != 0 })
 	if err != nil {
 		return err
 	}
 	found, err := in.ScrubFiles(ctx, numbersOf(files), func(*Scrubbed, int) error { return nil })
-	lost := map[string][]lostKeys{} // two virtual SSTables may share a file
+	lost := map[string][]wal.LostKeys{} // two virtual SSTables may share a file
 	for _, d := range found.Damage {
 		for _, gap := range d.gaps {
-			lost[d.File] = append(lost[d.File], lostKeys{gap.First, gap.Last})
+			lost[d.File] = append(lost[d.File], wal.LostKeys{First: gap.First, Last: gap.Last})
 		}
 	}
 	for i := 0; err == nil && i < len(found.Damage); i++ {
 		d := &found.Damage[i]
-		if err = r.note(d.File, d.Why, joinLost(lost[d.File])); err == nil {
+		if err = r.note(d.File, d.Why, wal.JoinLost(lost[d.File])); err == nil {
 			err = in.dropUnreadable(context.WithoutCancel(ctx), d, everyEntry)
 		}
 	}
@@ -270,7 +264,7 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 	files, err := e.files()
 	highest := row.StorageID(0)
 	for i := 0; err == nil && i < len(files); i++ {
-		if highest = max(highest, tableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
+		if highest = max(highest, keys.TableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
 			err = e.renew(ctx, &files[i])
 		}
 	}
@@ -287,12 +281,12 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 	// Row sizes are estimates, and any scrub voids seals and zones. That leaves the header flags and the indexes.
 	b := e.db.NewBatch()
 	for id := highest; id > 0; id-- {
-		if flag := entriesWith(spaceEngine, headersName(id)); r.lostAmong(flag) {
+		if flag := entriesWith(keys.SpaceEngine, headersName(id)); r.lostAmong(flag) {
 			_ = b.Set(flag.Start, nil, nil) // fails only for indexed batches
 		}
 	}
-	err = e.scanSpace(spaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
-		state, id := entriesWith(spaceEngine, name), tableOfBound([]byte(name[len(indexPrefix):]))
+	err = e.scanSpace(keys.SpaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
+		state, id := entriesWith(keys.SpaceEngine, name), keys.TableOfBound([]byte(name[len(indexPrefix):]))
 		if r.lostAmong(state) || r.lostAmong(wholeTable(id).keys()) {
 			_ = b.Delete(state.Start, nil) // the index is built again
 		}
@@ -304,6 +298,6 @@ func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
 // StoresAbove reports whether any table or index with a higher id has data.
 func (in *Integrity) StoresAbove(id row.StorageID) (bool, error) {
 	files, err := in.files()
-	_, end := tableSpan(id)
+	_, end := keys.TableSpan(id)
 	return slices.ContainsFunc(files, func(f pebble.SSTableInfo) bool { return bytes.Compare(f.Largest.UserKey, end) > 0 }), err
 }

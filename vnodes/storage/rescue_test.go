@@ -14,6 +14,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -35,13 +38,13 @@ func newKilledStore(t *testing.T) killedStore {
 		headerMutation(testTable, "deleted", row.Header{Deletion: 2}))
 	check(t, errors.Join(e.PutSystem(pairs...), e.Integrity.CopyEntries("schema/"), e.Flush(t.Context())))
 	for _, key := range []string{"a", "b", "c"} {
-		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", logBlockBytes/2)))
+		apply(t, e, insert(testTable, key, "c", 1, "row "+key+strings.Repeat(".", wal.BlockBytes/2)))
 	}
 	check(t, e.PutSystem(storeapi.Pair{Key: "schema/2", Value: []byte("second")}, storeapi.Pair{Key: "schema/gone"}))
-	manifest, _ := e.fs.witness.manifest()
-	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, manifestName(manifest))}
+	manifest, _ := e.fs.witness.Manifest()
+	s := killedStore{log: e.log.Load().log.name, manifest: fs.PathJoin(e.dir, storefile.ManifestName(manifest))}
 	for _, f := range must(e.files()) {
-		if tableOf(f.Smallest.UserKey) == 0 {
+		if keys.TableOf(f.Smallest.UserKey) == 0 {
 			s.entries = e.pathOf(&f)
 		}
 	}
@@ -73,7 +76,7 @@ func (s killedStore) want(t *testing.T, rows string, minVotes int) {
 func (s killedStore) contents() map[string]string {
 	all := map[string]string{}
 	for _, name := range must(s.FS.List(s.Dir)) {
-		all[name] = string(must(readWhole(s.FS, s.FS.PathJoin(s.Dir, name))))
+		all[name] = string(must(storefile.ReadWhole(s.FS, s.FS.PathJoin(s.Dir, name))))
 	}
 	return all
 }
@@ -97,8 +100,8 @@ func TestRescueLosesOnlyWhatIsDamaged(t *testing.T) {
 		"a bit of a row":    {sound.log, xorText("row b", 4), "a c old", 100, []Span{{testTable, token, token}}},
 		"a byte of a row":   {sound.log, xorText("row a", 0xFF), "b c old", 100, whole},
 		"the last commit":   {sound.log, xorText("second", 1), "a b c old", 100, nil},
-		"a witness":         {sound.log, xorText(logMagic, 0xFF), "a b c old", 100, nil},
-		"a truncated log":   {sound.log, func(b []byte) []byte { return b[:logBlockBytes] }, "a old", 100, whole},
+		"a witness":         {sound.log, xorText("nodedbW1", 0xFF), "a b c old", 100, nil},
+		"a truncated log":   {sound.log, func(b []byte) []byte { return b[:wal.BlockBytes] }, "a old", 100, whole},
 		"no log":            {sound.log, gone, "old", 100, whole},
 		"the manifest":      {sound.manifest, xorMiddle, "a b c old", 100, nil},
 		"no manifest":       {sound.manifest, gone, "a b c old", 100, nil},
@@ -123,7 +126,7 @@ func TestRescueLosesOnlyWhatIsDamaged(t *testing.T) {
 			must(Rescue(t.Context(), s.Options, RescueOptions{KeepIn: "kept", Finish: look}))
 			s.want(t, c.rows, c.votes)
 			base := s.FS.PathBase(c.file)
-			if kept, _ := readWhole(s.FS, s.FS.PathJoin(s.FS.PathDir(s.Dir), "kept", base)); string(kept) != before[base] {
+			if kept, _ := storefile.ReadWhole(s.FS, s.FS.PathJoin(s.FS.PathDir(s.Dir), "kept", base)); string(kept) != before[base] {
 				t.Error("the damaged file was not kept")
 			}
 		})
@@ -207,20 +210,9 @@ func TestRescueRestoresALargeEntry(t *testing.T) {
 	e := openTest(t, disk.Crashable())
 	value := bytes.Repeat([]byte{7}, int(e.memTable/2))
 	check(t, errors.Join(e.Integrity.CopyEntries("schema/"), e.PutSystem(storeapi.Pair{Key: "schema/1", Value: value})))
-	check(t, e.db.Delete(appendSystemKey(nil, spaceSystem, "schema/1"), nil))
+	check(t, e.db.Delete(keys.AppendSystem(nil, keys.SpaceSystem, "schema/1"), nil))
 	if !must(e.copied.restore()) || !bytes.Equal(must(e.GetSystem("schema/1")), value) {
 		t.Error("the entry was not restored")
 	}
 	check(t, e.Close())
-}
-
-func TestRescueJoinsManyLostKeys(t *testing.T) {
-	var keys []lostKeys
-	for i := range maxLostKeys + 1 {
-		key := []byte{0, 0, 0, 1, byte(i)}
-		keys = append(keys, lostKeys{key, key})
-	}
-	if all := joinLost(keys); len(joinLost(keys[1:])) != maxLostKeys || len(all) != 1 || all[0].Last[4] != maxLostKeys {
-		t.Error(all)
-	}
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -114,7 +116,7 @@ func TestOnlyDoubtfulRowsAreWithheld(t *testing.T) {
 	var deleted []row.Mutation
 	for i := range purged { // as a sweep does
 		m := insert(testTable, fmt.Sprint(i), "c", 1, "")
-		check(t, e.db.Delete(append(appendPrefix(nil, testTable, m.Token, m.Key), markerRow, 'c'), nil))
+		check(t, e.db.Delete(append(keys.AppendPrefix(nil, testTable, m.Token, m.Key), keys.MarkerRow, 'c'), nil))
 		deleted = append(deleted, m)
 	}
 	check(t, disk.FlipBit(fs, flushedFile(t, e), 0.1))
@@ -266,7 +268,7 @@ func TestSalvageNeedsNoSystemEntriesOfItsCheckpoint(t *testing.T) {
 		files := must(kept.files())
 		check(t, kept.Close())
 		for _, f := range files {
-			if tableOf(f.Smallest.UserKey) == 0 {
+			if keys.TableOf(f.Smallest.UserKey) == 0 {
 				spoil(t, fs, kept.pathOf(&f), flipAt(20))
 			}
 		}
@@ -305,7 +307,7 @@ func TestSalvageFreesItsCheckpointAsItGoes(t *testing.T) {
 	check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
 	kept := func() (size int64) {
 		for _, name := range must(fs.List("snapshots/" + SalvagePrefix + "1")) {
-			if isDataFile(name) {
+			if storefile.IsData(name) {
 				size += must(fs.Stat("snapshots/" + SalvagePrefix + "1/" + name)).Size()
 			}
 		}

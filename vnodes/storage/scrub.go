@@ -14,6 +14,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // Damage is a file that doesn't hold what was written to it.
@@ -93,7 +95,7 @@ type ScrubStep = func(so *Scrubbed, bytes int) error
 // DataFiles returns the numbers of all SSTables and blob files, and of the manifest, oldest first.
 func (in *Integrity) DataFiles() ([]uint64, error) {
 	files, err := in.files()
-	manifest, _ := in.fs.witness.manifest()
+	manifest, _ := in.fs.witness.Manifest()
 	return slices.Sorted(slices.Values(slices.Concat(numbersOf(files), allBlobs(files), []uint64{manifest}))), err
 }
 
@@ -117,7 +119,7 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 		_, found := slices.BinarySearch(numbers, number)
 		return !found
 	}
-	if manifest, synced := in.fs.witness.manifest(); !skipped(manifest) {
+	if manifest, synced := in.fs.witness.Manifest(); !skipped(manifest) {
 		if d := in.scrubManifest(manifest, synced); d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
@@ -128,7 +130,7 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 	blobs := slices.DeleteFunc(allBlobs(files), skipped)
 	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool { return skipped(uint64(f.BackingSSTNum)) })
 	slices.SortStableFunc(files, func(a, b pebble.SSTableInfo) int { // system entries first: their damage is final
-		return cmp.Compare(tableOf(a.Smallest.UserKey), tableOf(b.Smallest.UserKey))
+		return cmp.Compare(keys.TableOf(a.Smallest.UserKey), keys.TableOf(b.Smallest.UserKey))
 	})
 	so.Files = len(files) + len(blobs)
 	for i := 0; err == nil && i < len(files); i++ {
@@ -174,12 +176,12 @@ func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
 // scrubManifest returns nil if a manifest has all that was synced, or was replaced meanwhile. Only the next start would
 // read it otherwise.
 func (in *Integrity) scrubManifest(number uint64, synced int64) *Damage {
-	path := in.fs.PathJoin(in.dir, manifestName(number))
-	b, err := readWhole(in.fs, path)
-	if end, _ := scanManifest(b); err == nil && end < synced {
+	path := in.fs.PathJoin(in.dir, storefile.ManifestName(number))
+	b, err := storefile.ReadWhole(in.fs, path)
+	if end, _ := storefile.ScanManifest(b); err == nil && end < synced {
 		err = fmt.Errorf("it has no valid record at byte %d, yet %d bytes were synced", end, synced)
 	}
-	if current, _ := in.fs.witness.manifest(); err == nil || current != number {
+	if current, _ := in.fs.witness.Manifest(); err == nil || current != number {
 		return nil
 	}
 	return &Damage{File: path, Why: err, System: true, HasSystem: true}
@@ -206,7 +208,7 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Dam
 	if why == nil {
 		return nil, nil
 	}
-	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: tableOf(f.Smallest.UserKey) == 0}
+	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: keys.TableOf(f.Smallest.UserKey) == 0}
 	if unsound.First != nil {
 		in.loseKeys(d, unsound)
 	} else if err := in.assess(ctx, d); err != nil {

@@ -16,6 +16,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/changed"
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
+	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -46,17 +51,18 @@ type table struct {
 	setsRows atomic.Bool
 
 	id     row.StorageID
-	memory *memTable    // nil: on disk
-	series *seriesStore // nil: an ordinary table
+	memory *memTable          // nil: on disk
+	series *seriesstore.Table // nil: an ordinary table
 
-	indexes atomic.Pointer[[]*index]    // nil: it has none
-	tags    atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
-	changed atomic.Pointer[changedRows] // nil: nobody has asked for them
-	purge   atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
-	run     atomic.Pointer[run]         // that a sweep looks at; nil: none
-	zones   zoneMap
-	rowSize rowSize
-	large   largeWrites
+	indexes   atomic.Pointer[[]*index]    // nil: it has none
+	tags      atomic.Pointer[[]*index]    // the indexes of a series table. They have no entries: reads skip whole series by them
+	changed   atomic.Pointer[changed.Log] // nil: nobody has asked for them
+	purge     atomic.Pointer[row.Purge]   // what reads leave out; nil: nothing
+	run       atomic.Pointer[run]         // that a sweep looks at; nil: none
+	zones     zones.Map
+	zoneEntry zoneEntry
+	rowSize   rowSize
+	large     largeWrites
 
 	unflushed unflushed
 
@@ -148,7 +154,7 @@ func (e *Engine) ChangeTables(change TableChange) error {
 		changed[id] = nil
 	}
 	for id, kind := range change.Tables {
-		if highest := min(change.Highest, maxStorageID); id == 0 || id > highest {
+		if highest := min(change.Highest, keys.MaxStorageID); id == 0 || id > highest {
 			return fmt.Errorf("storage: SetTables: storage id %d, expected 1 to the highest, %d", id, highest)
 		}
 		t := old.kinds.get(id)
@@ -171,14 +177,16 @@ func (e *Engine) ChangeTables(change TableChange) error {
 	next.setCodecs(old, &change, former)
 	e.tables.Store(next)
 	e.compression.follow(old, next, change.Tables)
-	e.vectors.sketches.keep(next)
+	e.Vectors.KeepTables(func(id row.StorageID) bool { return next.kinds.get(id) != nil })
 	for id := range next.inBlobs {
 		if !old.inBlobs[id] {
 			next.kinds.get(id).separated.Store(false)
 			e.blobs.leftGarbage(id)
 		}
 	}
-	looks := []chan struct{}{e.Indexes.look, e.vectors.look, e.compression.look, e.series.look, e.blobs.rewriter.look}
+	e.Vectors.Wake()
+	e.series.Wake()
+	looks := []chan struct{}{e.Indexes.look, e.compression.look, e.blobs.rewriter.look}
 	if old.kinds.pages == nil || len(change.Dropped) > 0 || next.unused() != old.unused() || e.dropper.unfinished.Load() {
 		looks = append(looks, e.dropper.drop)
 	}
@@ -214,7 +222,7 @@ func (s *tableSet) indexesOf(change *TableChange) (list []*index) {
 
 // newTable is called with e.mu held.
 func (e *Engine) newTable(id row.StorageID, kind TableKind) *table {
-	t := &table{id: id, series: e.series.all()[id]}
+	t := &table{id: id, series: e.series.All()[id]}
 	if kind == InMemory {
 		t.memory = newMemTable(&e.hot.full)
 	}
@@ -236,8 +244,8 @@ const headersPrefix = "headers/"
 // loadHeaderFlags reads which tables have headers.
 func (e *Engine) loadHeaderFlags() error {
 	e.mu.headers = make(map[row.StorageID]bool)
-	return e.scanSpace(spaceEngine, headersPrefix, "", func(name string, _ []byte) bool {
-		if id := name[len(headersPrefix):]; len(id) == storageBytes {
+	return e.scanSpace(keys.SpaceEngine, headersPrefix, "", func(name string, _ []byte) bool {
+		if id := name[len(headersPrefix):]; len(id) == keys.StorageBytes {
 			e.mu.headers[row.StorageID(binary.BigEndian.Uint32([]byte(id)))] = true
 		}
 		return true
@@ -278,7 +286,7 @@ func (d *dropper) dropAbsent() error {
 	}
 	ctx := d.jobs.Context()
 	for _, id := range dropped {
-		lower, upper := tableSpan(id)
+		lower, upper := keys.TableSpan(id)
 		if err := d.freeSpan(ctx, lower, upper); err != nil {
 			return err
 		}
@@ -314,17 +322,17 @@ func (d *dropper) deleteAbsent() (dropped []row.StorageID, err error) {
 // without a row: Paxos state, and what remains after its last row was purged or has moved away.
 var tableKeyPrefixes = [][]byte{
 	nil,
-	appendSystemKey(nil, spaceSystem, storeapi.TableEntries),
-	appendSystemKey(nil, spaceEngine, headersPrefix),
-	appendSystemKey(nil, spaceEngine, rowSizePrefix),
-	appendSystemKey(nil, spaceEngine, zonesPrefix),
+	keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntries),
+	keys.AppendSystem(nil, keys.SpaceEngine, headersPrefix),
+	keys.AppendSystem(nil, keys.SpaceEngine, rowSizePrefix),
+	keys.AppendSystem(nil, keys.SpaceEngine, zonesPrefix),
 }
 
 // deleteAbsentUnder walks over the storage ids that are not in use: one seek for each run of them, and for each that has
 // a key under the prefix.
 func (d *dropper) deleteAbsentUnder(prefix []byte) (dropped []row.StorageID, _ error) {
 	for id := row.StorageID(1); ; id++ {
-		for now := d.tables.Load(); id < maxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
+		for now := d.tables.Load(); id < keys.MaxStorageID && (now.kinds.get(id) != nil || now.indexes[id] != nil); {
 			id++
 		}
 		next, found, err := d.nextStored(prefix, id)
@@ -341,7 +349,7 @@ func (d *dropper) deleteAbsentUnder(prefix []byte) (dropped []row.StorageID, _ e
 			}
 			dropped = append(dropped, next)
 		}
-		if id = next; id >= maxStorageID {
+		if id = next; id >= keys.MaxStorageID {
 			return dropped, nil
 		}
 	}
@@ -366,34 +374,34 @@ func (d *dropper) freeSpan(ctx context.Context, lower, upper []byte) error {
 // nextStored gives the first storage id at or above id that follows the prefix in any key.
 func (d *dropper) nextStored(prefix []byte, id row.StorageID) (next row.StorageID, found bool, err error) {
 	withID := func(id row.StorageID) []byte { return binary.BigEndian.AppendUint32(slices.Clip(prefix), uint32(id)) }
-	it, err := lending(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(maxStorageID + 1)}))
+	it, err := lend.Iter(d.db.NewIter(&pebble.IterOptions{LowerBound: withID(id), UpperBound: withID(keys.MaxStorageID + 1)}))
 	if err != nil {
 		return 0, false, err
 	}
-	if it.First() && len(it.Key()) >= len(prefix)+storageBytes {
+	if it.First() && len(it.Key()) >= len(prefix)+keys.StorageBytes {
 		next, found = row.StorageID(binary.BigEndian.Uint32(it.Key()[len(prefix):])), true
 	}
 	return next, found, errors.Join(it.Error(), it.Close())
 }
 
 func (d *dropper) dropStored(id row.StorageID) error {
-	lower, upper := tableSpan(id)
+	lower, upper := keys.TableSpan(id)
 	b := d.db.NewBatch()
 	_ = b.DeleteRange(lower, upper, nil) // batches that are not indexed take anything
-	_ = b.Delete(appendSystemKey(nil, spaceEngine, headersName(id)), nil)
-	_ = b.Delete(appendSystemKey(nil, spaceEngine, indexName(id)), nil)
-	_ = b.Delete(seriesKey(id), nil)
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, headersName(id)), nil)
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(id)), nil)
+	_ = b.Delete(seriesstore.DefinitionKey(id), nil)
 	_ = b.Delete(zonesKey(id), nil)
 	_ = b.Delete(walkKey(id), nil)
-	_ = b.DeleteRange(appendSystemKey(nil, spaceEngine, rowSizeName(id)), appendSystemKey(nil, spaceEngine, rowSizeName(id+1)), nil)
-	_ = b.DeleteRange(appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id, "")), appendSystemKey(nil, spaceSystem, storeapi.TableEntry(id+1, "")), nil)
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)), keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id+1)), nil)
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id, "")), keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id+1, "")), nil)
 	if err := d.rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)
 	}
 	d.mu.Lock()
 	delete(d.mu.headers, id)
 	delete(d.mu.rowSizes, id)
-	d.series.forget(id)
+	d.series.Forget(id)
 	d.mu.Unlock()
 	d.logger.Info("storage: data of a dropped table or index deleted", "storage_id", id)
 	size, err := d.db.EstimateDiskUsage(lower, upper)
@@ -439,18 +447,18 @@ func (e *Engine) DeleteRange(id row.StorageID, r vnodes.Range) error {
 	}
 	defer e.seals.beginReplacing(t, r)()
 	if t.series != nil {
-		return e.series.deleteRange(t.series, r)
+		return e.series.DeleteRange(t.series, r)
 	}
 	if t.memory != nil {
-		for _, part := range unwrap(r) {
-			lower, upper := appendRangeBounds(nil, nil, id, part)
+		for _, part := range keys.Unwrap(r) {
+			lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 			t.memory.deleteRange(lower, upper)
 		}
 		return nil
 	}
 	b := e.db.NewBatch()
-	for _, part := range unwrap(r) {
-		lower, upper := appendRangeBounds(nil, nil, id, part)
+	for _, part := range keys.Unwrap(r) {
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 		_ = b.DeleteRange(lower, upper, nil)
 	}
 	if err := e.rewrite(b); err != nil {
@@ -473,8 +481,8 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 		return 0, fmt.Errorf("storage: size: %w", err)
 	}
 	total := uint64(0)
-	for _, part := range unwrap(r) {
-		lower, upper := appendRangeBounds(nil, nil, id, part)
+	for _, part := range keys.Unwrap(r) {
+		lower, upper := keys.AppendRangeBounds(nil, nil, id, part)
 		if t.memory != nil {
 			total += t.memory.size(lower, upper)
 			continue
@@ -491,7 +499,7 @@ func (e *Engine) Size(id row.StorageID, r vnodes.Range) (uint64, error) {
 // diskUsage estimates the bytes in files of a range that doesn't wrap.
 func (e *Engine) diskUsage(t *table, r vnodes.Range) (uint64, error) {
 	if t.series != nil {
-		return e.series.size(t.id, r)
+		return e.series.Size(t.id, r)
 	}
-	return e.db.EstimateDiskUsage(appendRangeBounds(nil, nil, t.id, r))
+	return e.db.EstimateDiskUsage(keys.AppendRangeBounds(nil, nil, t.id, r))
 }
