@@ -38,6 +38,8 @@ type repeatedInsert struct {
 	columns []row.ColumnID
 	ends    []int
 	values  []byte
+	nulls   []row.ColumnID
+	builder row.Builder // for a row with nulls
 	room    []byte      // for fragments
 	entries []row.Entry // likewise
 }
@@ -82,7 +84,7 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 	if !single || !one || t.IsEmptyKey(partition.Key) || !x.isInTime(clustering) || !stamped || x.mayExpire() || !x.gather() {
 		return coordinator.Write{}, false
 	}
-	size := plainRowBytes + plainCellBytes*len(x.columns) + len(x.values)
+	size := plainRowBytes + plainCellBytes*(len(x.columns)+len(x.nulls)) + len(x.values)
 	if cap(x.room)-len(x.room) < size {
 		x.room = make([]byte, 0, min(repeatedRows*size, repeatedBytes))
 	}
@@ -92,11 +94,32 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 		}
 	}
 	start := len(x.room)
-	x.room = row.AppendPlain(x.room, stamp, x.columns, x.ends, x.values)
+	x.room = x.appendRow(x.room, stamp)
 	x.entries[0] = row.Entry{Clustering: clustering, Fragment: slices.Clip(x.room[start:])}
 	m := row.Mutation{Storage: t.Storage, Token: partition.Token, Key: partition.Key, Rows: x.entries[:1:1]}
 	x.entries = x.entries[1:]
 	return coordinator.Write{Table: t, Mutation: m}, r.env.Retain(mutationCopies*m.Size()) == nil
+}
+
+// appendRow writes the cells that gather has collected.
+func (x *repeatedInsert) appendRow(dst []byte, stamp int64) []byte {
+	if len(x.nulls) == 0 {
+		return row.AppendPlain(dst, stamp, x.columns, x.ends, x.values)
+	}
+	x.builder.Reset()
+	start, nulls := 0, x.nulls
+	addNullsBefore := func(place int) {
+		for ; len(nulls) > 0 && (place == len(x.columns) || nulls[0] < x.columns[place]); nulls = nulls[1:] {
+			x.builder.Add(row.Cell{Column: nulls[0], Kind: row.Tombstone, Timestamp: stamp})
+		}
+	}
+	for i, id := range x.columns {
+		addNullsBefore(i)
+		x.builder.Add(row.Cell{Column: id, Kind: row.Live, Timestamp: stamp, Expiry: row.NoExpiry, Value: x.values[start:x.ends[i]]})
+		start = x.ends[i]
+	}
+	addNullsBefore(len(x.columns))
+	return x.builder.Append(dst)
 }
 
 // isInTime is false for a point that a series table may refuse.
@@ -153,17 +176,22 @@ func (x *repeatedInsert) mayExpire() bool {
 	return err != nil || plan.IsUnset(v) || len(v) != 4 || types.Int32(v) != 0
 }
 
-// gather collects the bound statement's cells. It reports false for a NULL, which is a tombstone, and for a large row.
+// gather collects the bound statement's cells. It reports false for a large row.
 func (x *repeatedInsert) gather() bool {
 	env := &x.r.env
 	columns, ends, values := append(x.columns[:0], row.Marker), append(x.ends[:0], 0), x.values[:0]
+	x.nulls = x.nulls[:0]
 	for i := range x.cells {
 		c := &x.cells[i]
 		if env.Unset != nil && env.Unset[c.Value.Index] {
 			continue
 		}
 		v := env.Values[c.Value.Index]
-		if v == nil || len(values)+len(v) > repeatedBytes/8 {
+		if v == nil {
+			x.nulls = append(x.nulls, c.Column.ID)
+			continue
+		}
+		if len(values)+len(v) > repeatedBytes/8 {
 			return false
 		}
 		values = append(values, v...)
