@@ -94,12 +94,12 @@ func (g *guardFS) file(name string, open func() (vfs.File, error)) (f vfs.File, 
 		return storefile.BlackHole{}, nil
 	}
 	w := &guardFile{File: f, g: g, name: name, vital: vital(g.FS, name)}
-	if number, ok := storefile.LogNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.LogNumber(g.PathBase(name)); ok {
 		w.log, w.state = true, &logState{number: number, log: w}
 		w.ahead.Begin(f)
 		g.e.log.Store(w.state)
 	}
-	if number, ok := storefile.ManifestNumber(g.FS.PathBase(name)); ok {
+	if number, ok := storefile.ManifestNumber(g.PathBase(name)); ok {
 		w.state = &logState{number: number}
 	}
 	return w, nil

@@ -215,10 +215,10 @@ type Formatter []byte
 func (k Formatter) Format(s fmt.State, _ rune) {
 	token, key, n := Parse(nil, k)
 	if n == 0 || k[0]|k[1]|k[2]|k[3] == 0 {
-		fmt.Fprintf(s, "%x", []byte(k))
+		_, _ = fmt.Fprintf(s, "%x", []byte(k))
 		return
 	}
-	fmt.Fprintf(s, "%d/%d/%x/%x", binary.BigEndian.Uint32(k), token, key, []byte(k[n:]))
+	_, _ = fmt.Fprintf(s, "%d/%d/%x/%x", binary.BigEndian.Uint32(k), token, key, []byte(k[n:]))
 }
 
 // TokenOfBound returns the token of a key or a bound. Padding a short one keeps the order.

@@ -153,10 +153,10 @@ func TestRangeBounds(t *testing.T) {
 
 func TestKeyFormatter(t *testing.T) {
 	k := fullKey(7, -3, []byte("a\x00"), []byte("c"))
-	if got := fmt.Sprint(Formatter(k)); got != "7/-3/6100/0263" {
+	if got := fmt.Sprintf("%v", Formatter(k)); got != "7/-3/6100/0263" {
 		t.Errorf("got %s", got)
 	}
-	if got := fmt.Sprint(Formatter(k[:9])); got != hex.EncodeToString(k[:9]) {
+	if got := fmt.Sprintf("%v", Formatter(k[:9])); got != hex.EncodeToString(k[:9]) {
 		t.Errorf("a cut key prints as %s", got)
 	}
 }
@@ -179,7 +179,7 @@ func FuzzParseKey(f *testing.F) {
 	f.Add(AppendSystem(nil, SpaceSystem, "log/1"))
 	f.Add(append(AppendPrefix(nil, 1, 0, nil)[:FixedBytes], 0))
 	f.Fuzz(func(t *testing.T, k []byte) {
-		_ = fmt.Sprint(Formatter(k))
+		_ = fmt.Sprintf("%v", Formatter(k))
 		token, key, n := Parse(nil, k)
 		if split := Split(k); n > 0 && k[0]|k[1]|k[2]|k[3] != 0 && split > n {
 			t.Errorf("%x: parse ends at %d, split at %d", k, n, split)
