@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -43,7 +42,6 @@ const (
 // then with some off. Each table has its own seed: -seed N begins with that one.
 func TestShortcutsChangeNoAnswer(t *testing.T) {
 	testscale.Require(t, testscale.CI)
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // collecting was a third of the time
 	single, three := startCluster(t, 1), startCluster(t, 3)
 	for _, s := range fault.Shortcuts {
 		s.Switch(true)
