@@ -177,9 +177,6 @@ func TestSlowNodeIsNamed(t *testing.T) {
 		t.Fatalf("node 3 has the status %v: %v", stopped, err)
 	}
 	w := warnings("TRUNCATE s.t")
-	if err := syscall.Kill(three.Pid(), syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
 	if !strings.Contains(w, "1 node has not applied it yet: "+three.Address) || !strings.Contains(w, "deleted with the old data") {
 		t.Errorf("while node 3 stands still: %q", w)
 	}
