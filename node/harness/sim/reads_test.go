@@ -7,7 +7,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc/simnet"
 )
 
-// Families in which nothing but reads mends: what they leave wrong stays wrong, so that it is seen. They belong to no row of the fault table.
+// Families in which only reads repair, so what a read leaves wrong stays visible. They belong to no row of the fault table.
 
 // onlyReads: no hint has room and nothing is ever compared, so that what a replica missed it lacks until it is read.
 func onlyReads(c *conf) { c.mend, c.hints, c.target, c.grace = byReads, 1, never, never }

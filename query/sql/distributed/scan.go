@@ -389,7 +389,7 @@ func (r ringScan) findsNothing(x *eval.Run) bool {
 
 // tasks returns the first task of each range, in the order of the ring.
 func (r ringScan) tasks(x *eval.Run) (list []task) {
-	if r.findsNothing(x) {
+	if fault.KeyLookup.Allowed() && r.findsNothing(x) {
 		return nil
 	}
 	q, node := r.q, r.node
