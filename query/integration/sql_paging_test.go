@@ -362,6 +362,10 @@ func TestAScanIsReportedWhateverItsClauses(t *testing.T) {
 	c.must("CREATE TABLE m (room int, day int, seq int, tag int, PRIMARY KEY ((room, day), seq))")
 	c.must("CREATE TABLE r (id int PRIMARY KEY, name text)")
 	c.must("CREATE INDEX ON m (tag)")
+	const unbuilt = "SELECT built FROM system_views.index_builds WHERE built = false ALLOW FILTERING"
+	for tick := time.Tick(5 * time.Millisecond); c.must(unbuilt) != ""; { // until then, a query by tag scans
+		<-tick
+	}
 	c.must("INSERT INTO m (room, day, seq, tag) SELECT n %% 3, n %% 2, n, n FROM generate_series(1, 30) n")
 	c.must("INSERT INTO r (id, name) SELECT n, 'r' FROM generate_series(0, 2) n")
 	forms := []string{
