@@ -99,18 +99,18 @@ func (w *write) release() {
 // Errors: ErrClosed, ErrFailStop, ErrCorrupt, ErrDiskFull, ErrDropped, ErrTooLarge. In all of them but ErrFailStop and
 // ErrCorrupt nothing was written. Apply waits while maxInFlight writes wait for their sync, and for its turn where
 // compactions are behind (pace.go).
-func (e *Engine) Apply(ms []row.Mutation, done func(error)) {
+func (e *Store) Apply(ms []row.Mutation, done func(error)) {
 	e.ApplyWith(ms, nil, done)
 }
 
 // ApplyWith is Apply that writes system entries with the mutations: all are there, or nothing is.
-func (e *Engine) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
+func (e *Store) ApplyWith(ms []row.Mutation, pairs []storeapi.Pair, done func(error)) {
 	e.apply(storeapi.Growing, ms, nil, pairs, done)
 }
 
 // apply is ApplyWith that also takes batches of series tables. Their headers are among the mutations.
 // The write has at least the class least.
-func (e *Engine) apply(least storeapi.WriteClass, ms []row.Mutation, points []series.Batch, pairs []storeapi.Pair, done func(error)) {
+func (e *Store) apply(least storeapi.WriteClass, ms []row.Mutation, points []series.Batch, pairs []storeapi.Pair, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
@@ -130,7 +130,7 @@ func (e *Engine) apply(least storeapi.WriteClass, ms []row.Mutation, points []se
 	}
 	e.pace.await(w.size())
 	if w.chunks {
-		e.blobs.awaitFlush()
+		e.sets.awaitFlush()
 	}
 	e.commit(w, ms, done)
 }
@@ -153,7 +153,7 @@ func (w *write) drop() {
 
 // prepare checks the mutations and encodes those for the disk into one batch. It holds no lock and applies nothing,
 // so a panic in it only refuses the write.
-func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (failed error) {
+func (e *Store) prepare(w *write, ms []row.Mutation, points ...series.Batch) (failed error) {
 	defer budget.Recover(&failed, "encoding a write")
 	if err := ReserveOf(e).admitWrite(w.least, ms, len(points) > 0); err != nil {
 		return err
@@ -198,7 +198,7 @@ func (e *Engine) prepare(w *write, ms []row.Mutation, points ...series.Batch) (f
 }
 
 // encode adds a mutation's merge operands to the batch.
-func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
+func (e *Store) encode(w *write, t *table, m *row.Mutation) error {
 	if w.batch == nil {
 		w.batch = e.db.NewBatch(keepBatchBuffer)
 	}
@@ -211,7 +211,7 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 	}
 	if len(w.tables.inBlobs) > 0 && w.tables.inBlobs[t.id] {
 		w.chunks = true
-		e.blobs.sets.allow(t)
+		e.sets.allow(t)
 	}
 	if len(m.Header) > 0 {
 		w.ended = append(w.ended, slotOf(partition))
@@ -230,15 +230,18 @@ func (e *Engine) encode(w *write, t *table, m *row.Mutation) error {
 			w.rows = append(w.rows, rowRef{rowHash(partition, m.Key, m.Rows[i].Clustering), w.batch.Count()})
 			e.merge(w, keys.MarkerRow, m.Rows[i].Clustering, m.Rows[i].Fragment)
 		}
-		if s := &e.blobs.selection; len(m.Rows[i].Fragment) >= s.minBytes && s.note(t, w.prefix, &m.Rows[i]) {
-			e.blobs.sets.allow(t)
+		if len(m.Rows[i].Fragment) >= e.sets.minBytes {
+			e.hooks.Blobs.NoteWrite(t, w.prefix, &m.Rows[i])
+			if e.sets.selects(t.id) {
+				e.sets.allow(t)
+			}
 		}
 	}
 	return nil
 }
 
 // merge adds one operand, encoded straight into the batch.
-func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
+func (e *Store) merge(w *write, marker byte, clustering, fragment []byte) {
 	op := w.batch.MergeDeferred(len(w.prefix)+1+len(clustering), len(fragment))
 	n := copy(op.Key, w.prefix)
 	op.Key[n] = marker
@@ -247,18 +250,14 @@ func (e *Engine) merge(w *write, marker byte, clustering, fragment []byte) {
 	_ = op.Finish() // fails only for indexed batches
 	hash := xxhash.Sum64(op.Key)
 	w.stripes.add(hash)
-	perWrite := uint64(bytesPerWrite)
-	if marker == keys.MarkerHeader && len(fragment) <= bytesPerRangeWrite && row.OnlyRanges(fragment) {
-		perWrite = bytesPerRangeWrite
-	}
-	if step := e.hot.due(hash, len(fragment), perWrite); step != leaveKey {
+	if step := e.hot.due(hash, marker, fragment); step != leaveKey {
 		w.hot = append(w.hot, hotKey{hash: hash, slot: w.slots[len(w.slots)-1], step: step, key: append([]byte(nil), op.Key...)})
 	}
 }
 
 // commit makes the write visible, in its order with whoever rewrites the same keys, and sees to done.
-func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
-	err := cmp.Or(beforeCommit.Hit(), e.blobs.sets.lookUpChunks(w), e.Indexes.readRows(w, ms))
+func (e *Store) commit(w *write, ms []row.Mutation, done func(error)) {
+	err := cmp.Or(beforeCommit.Hit(), e.sets.lookUpChunks(w), e.readRows(w, ms))
 	e.doubt.begin(w.slots, w.ended)
 	e.hot.lockShared(&w.stripes)
 	e.order.RLock()
@@ -273,7 +272,7 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 	}
 	e.headers.follow(w, ms, err != nil)
 	e.hot.unlockShared(&w.stripes)
-	if w.endReads(&e.Indexes.turns); err != nil {
+	if w.endReads(&e.turns); err != nil {
 		e.order.RUnlock()
 		e.failCommit(w, ms, err, done)
 		return
@@ -300,17 +299,19 @@ func (e *Engine) commit(w *write, ms []row.Mutation, done func(error)) {
 }
 
 // makeVisible applies a write's batch, and shows it to those who rewrite its keys. REQUIRES: its stripes and order.
-func (e *Engine) makeVisible(w *write, ms []row.Mutation) (err error) {
+func (e *Store) makeVisible(w *write, ms []row.Mutation) (err error) {
 	if w.tables.setsRows(ms) {
-		e.blobs.sets.setNewRows(w)
-		defer e.blobs.sets.leaveKeys(w)
+		e.sets.setNewRows(w)
+		defer e.sets.leaveKeys(w)
 	}
 	// Pebble empties a batch of over half a memtable when it applies it, so nothing may read w.batch afterwards.
 	ops := w.batch.Reader()
 	if e.sweeps.Load() > 0 {
 		w.tables.followRuns(w.batch, ms)
 	}
-	e.Indexes.noteWrite(w, ms)
+	if w.indexed {
+		e.hooks.Indexes.NoteWrite(w.tables, w.batch, ms)
+	}
 	changes := e.dead.BeginBatch(w.batch)
 	_ = beforeVisible.Hit() // It only delays.
 	if len(w.heads.list) > 0 {
@@ -333,7 +334,7 @@ func (e *engineCore) WriteReads(ms []row.Mutation) bool {
 		return false
 	}
 	for i := range ms {
-		if id := ms[i].Storage; tables.inBlobs[id] || tables.kinds.get(id) != nil && tables.readingRows(id) != nil {
+		if id := ms[i].Storage; tables.inBlobs[id] || tables.get(id) != nil && tables.readingRows(id) != nil {
 			return true
 		}
 	}
@@ -350,7 +351,7 @@ func (w *write) endReads(turns *rowTurns) {
 }
 
 // failCommit ends a commit that has failed, or begins it again.
-func (e *Engine) failCommit(w *write, ms []row.Mutation, err error, done func(error)) {
+func (e *Store) failCommit(w *write, ms []row.Mutation, err error, done func(error)) {
 	e.doubt.endEntries(w.slots) // lest Pebble failed when it was visible
 	if e.doubt.end(w.slots); errors.Is(err, errIndexedMeanwhile) {
 		e.commit(w, ms, done)
@@ -362,11 +363,11 @@ func (e *Engine) failCommit(w *write, ms []row.Mutation, err error, done func(er
 }
 
 // afterVisible does what may wait until the write is visible.
-func (e *Engine) afterVisible(w *write) {
+func (e *Store) afterVisible(w *write) {
 	e.counts.writes.Add(1)
 	e.Vectors.Follow(&w.vectors)
 	for _, id := range w.overwritten {
-		e.blobs.leftGarbage(id)
+		e.hooks.Blobs.LeftGarbage(id)
 	}
 	if w.batch != nil {
 		e.syncer.unsynced.Store(true)
@@ -383,7 +384,7 @@ func (e *Engine) afterVisible(w *write) {
 
 // admitAgain repeats the check of the tables once the stripes are held: from here on a drop waits for this write and
 // deletes it too. An index that came since gets its entries here.
-func (e *Engine) admitAgain(w *write, ms []row.Mutation) error {
+func (e *Store) admitAgain(w *write, ms []row.Mutation) error {
 	now := e.tables.Load()
 	if now == w.tables {
 		return nil
@@ -405,8 +406,8 @@ func (e *Engine) admitAgain(w *write, ms []row.Mutation) error {
 // applyBatch makes a batch visible. Its sync is under way then: in SyncPeriodic that hands it to the operating system (guardfs.go).
 func (e *engineCore) applyBatch(w *write) error {
 	if w.system {
-		e.doubt.system.Add(1)
-		defer e.doubt.system.Add(doubtAge - 1)
+		e.doubt.beginSystem()
+		defer e.doubt.endSystem()
 	}
 	return e.db.ApplyNoSyncWait(w.batch, pebble.Sync)
 }
@@ -424,4 +425,15 @@ func (e *engineCore) verdict(err error) error {
 
 func syncFailed(dir string, err error) error {
 	return fmt.Errorf("%w: sync the log in %s: %w", ErrFailStop, dir, err)
+}
+
+// followRuns shows a batch to the runs of its tables.
+func (s *tableSet) followRuns(b *pebble.Batch, ms []row.Mutation) {
+	var shown []*runWatch
+	for i := range ms {
+		if r := s.get(ms[i].Storage).run.Load(); r != nil && !slices.Contains(shown, r) {
+			r.follow(b)
+			shown = append(shown, r)
+		}
+	}
 }

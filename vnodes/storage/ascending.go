@@ -27,13 +27,13 @@ func (e *engineCore) openAscending(from source, t *table, reads int) *ascending 
 		return nil
 	}
 	lower, upper := keys.TableSpan(t.id)
-	before := e.doubt.glance(&e.doubt.all)
+	before := e.doubt.glanceAll()
 	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, UseL6Filters: true}))
 	if err != nil {
 		return nil
 	}
 	a := &ascending{from, it, t}
-	if !before.sawAll(&e.doubt) { // A flush may hide rows from the iterator.
+	if !before.sawAll() { // A flush may hide rows from the iterator.
 		a.close()
 		return nil
 	}

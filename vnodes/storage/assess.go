@@ -68,7 +68,7 @@ func gapsWithin(gaps []direct.Gap, bounds direct.Gap) (within []direct.Gap) {
 // planCut has the tokens of some keys cut out.
 func (in *Integrity) planCut(d *Damage, gap direct.Gap) {
 	d.Spans, d.System = in.spansOf(gap.First, gap.Last), keys.TableOf(gap.First) == 0
-	in.series.narrowToSeries(d, gap.First, gap.Last)
+	in.narrowToSeries(d, gap.First, gap.Last)
 }
 
 // loseKeys is planCut for keys of which any may have lost an entry.

@@ -109,10 +109,10 @@ func (m *scaleModel) depth() (most int) {
 }
 
 func (m *scaleModel) report(step string, written float64, rows int) {
-	s, size, blobs := &m.blobs.sets, float64(rows*modelRowBytes), m.db.Metrics().BlobFiles
+	s, size, blobs := &m.Blobs.sets, float64(rows*modelRowBytes), m.db.Metrics().BlobFiles
 	m.t.Logf("%s: written %.2f, space %.2f (at most %.2f; blobs %.2f), %d blob files, depth %d, rewritten %.2f; "+
 		"%d new, %d collapsed, %d skipped", step, written, float64(m.FileBytes())/size, float64(m.largest)/size,
-		float64(blobs.LiveSize)/size, blobs.LiveCount, m.depth(), float64(m.blobs.rewriter.rewritten.Load())/size,
+		float64(blobs.LiveSize)/size, blobs.LiveCount, m.depth(), float64(m.Blobs.rewriter.rewritten.Load())/size,
 		s.fresh.Load(), s.collapsed.Load(), s.skipped.Load())
 }
 
@@ -155,7 +155,7 @@ func TestLargeRowsAreWrittenFewTimes(t *testing.T) {
 	withAndWithoutBlobs(t, func(t *testing.T, m, inline *scaleModel) {
 		const rows = 4000
 		m.wantAtMost("written for the fill", m.write(rows, m.row), 3)
-		m.wantAtMost("share of new rows that were read", float64(m.blobs.sets.collapsed.Load())/rows, 0.1)
+		m.wantAtMost("share of new rows that were read", float64(m.Blobs.sets.collapsed.Load())/rows, 0.1)
 		m.overwrite(rows/2, rows)
 		m.wantAtMost("written for overwrites", m.overwrite(rows, rows), 7)
 		inline.write(rows, inline.row)

@@ -6,12 +6,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
-const (
-	// savedPerByte is about how many bytes of compactions' reads and writes a byte in a blob file saves.
-	savedPerByte = 16
-	// cachedKeysBlocks is the size of rows, in blocks, from which a table has so few keys that they stay cached.
-	cachedKeysBlocks = 2
-)
+// savedPerByte is about how many bytes of compactions' reads and writes a byte in a blob file saves.
+const savedPerByte = 16
 
 // readCredit weighs a table's reads of large rows against its writes. A row in a blob file costs each read a second
 // block, and saves each write most of its compactions. Both are counted wherever the rows are now.
@@ -21,18 +17,13 @@ type readCredit struct {
 	returning atomic.Bool  // flushes and compactions write the table's rows to SSTables
 }
 
-// earnsCredit reports whether the read of a row of that size counts.
-func earnsCredit(rowBytes int) bool {
-	return rowBytes >= largeRowBytes && rowBytes < cachedKeysBlocks*blockBytes
-}
-
-// creditReads counts rows that were read outside a scan, and now and then wakes the rewriter.
-func (bs *blobs) creditReads(t *table, rows int) {
+// NoteReads implements BlobHooks. Now and then it wakes the rewriter.
+func (bs *blobs) NoteReads(t *table, rows int) {
 	if bs.selection.eager {
 		return
 	}
 	cost := int64(rows * blockBytes)
-	if after := t.large.credit.bytes.Add(cost); after/bs.memTable != (after-cost)/bs.memTable {
+	if after := largeOf(t).credit.bytes.Add(cost); after/bs.memTable != (after-cost)/bs.memTable {
 		background.Signal(bs.rewriter.look)
 	}
 }
@@ -50,12 +41,12 @@ func (c *readCredit) settle(written, tableBytes int64) bool {
 // decideReturn reports whether a table's rows are to leave their blob files. That begins once reads have cost as many
 // bytes as the rewrite will, so a wrong guess about the future wastes no more than those reads did.
 func (r *blobRewriter) decideReturn(surveyed *blobTable) bool {
-	t := r.tables.Load().kinds.get(surveyed.id)
+	t := r.table(surveyed.id)
 	if t == nil {
 		return false
 	}
-	c := &t.large.credit
-	paid := c.bytes.Load()-savedPerByte*t.large.bytes.Load() >= surveyed.live
+	c := &largeOf(t).credit
+	paid := c.bytes.Load()-savedPerByte*largeOf(t).bytes.Load() >= surveyed.live
 	returns := (paid || c.returning.Load()) && r.hasRoom(surveyed)
 	c.returning.Store(returns)
 	return returns

@@ -10,7 +10,7 @@ import (
 func TestOnlyReadsOfMediumRowsCountAgainstBlobFiles(t *testing.T) {
 	e := openTest(t, disk.Memory())
 	defer func() { check(t, e.Close()) }()
-	credit, limit := &e.tables.Load().kinds.get(testTable).large.credit.bytes, cachedKeysBlocks*blockBytes
+	credit, limit := &largeOf(e.table(testTable)).credit.bytes, cachedKeysBlocks*blockBytes
 	for key, c := range map[string]struct{ rowBytes, credit int }{
 		"small":  {largeRowBytes - 1, 0},
 		"least":  {largeRowBytes, blockBytes},

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -10,36 +11,29 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// blobsOf returns the numbers of the blob files that an SSTable refers to, in the order of its references.
-func blobsOf(f *pebble.SSTableInfo) (numbers []uint64) {
-	for _, id := range f.GetBlobReferenceFiles() {
-		numbers = append(numbers, uint64(id))
-	}
-	return numbers
-}
-
-// read returns a value that is in a blob file. It is valid until f is used again.
+// readBlob returns a value that is in a blob file. It is valid until f is used again.
 // REQUIRES: the value's iterator is open, which keeps the file from being deleted.
-func (bs *blobs) read(f *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
+func (e *engineCore) readBlob(f *direct.Fetcher, v pebble.LazyValue) ([]byte, error) {
 	value, err := f.Value(v)
 	if err != nil {
-		return nil, bs.blobError(bs.blobPath(uint64(v.Fetcher.BlobFileID)), err)
+		return nil, e.blobError(e.blobPath(uint64(v.Fetcher.BlobFileID)), err)
 	}
 	return value, nil
 }
 
 // blobError reports a blob file that an error shows to be damaged or missing.
-func (bs *blobs) blobError(path string, err error) error {
+func (e *engineCore) blobError(path string, err error) error {
 	if !isCorruption(err) && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, io.EOF) &&
 		!errors.Is(err, direct.ErrWrongBlob) && !errors.Is(err, syscall.EIO) && !errors.Is(err, storeapi.ErrCorrupt) {
 		return err
 	}
-	return bs.metDamage(path, err)
+	return e.metDamage(path, err)
 }
 
 // openSharedBlob opens the descriptor of a blob file that all reads share.
@@ -60,7 +54,7 @@ func (g *guardFS) blobNumber(path string) (uint64, bool) {
 
 // openBlob opens a blob file for Pebble, which reads one in a Get, a merge or a compaction, or copies it to a checkpoint.
 func (g *guardFS) openBlob(number uint64, options []vfs.OpenOption) (_ vfs.File, err error) {
-	f := &checkedBlob{owner: &g.e.blobs, number: number}
+	f := &checkedBlob{owner: &g.e.engineCore, number: number}
 	if slices.Contains(options, vfs.RandomReadsOption) {
 		shared := &foreignFile{}
 		shared.size, err = g.e.direct.Blobs.Size(number)
@@ -69,7 +63,7 @@ func (g *guardFS) openBlob(number uint64, options []vfs.OpenOption) (_ vfs.File,
 		f.File, err = g.FS.Open(g.e.blobPath(number), options...)
 	}
 	if err != nil {
-		return nil, g.e.blobs.blobError(g.e.blobPath(number), err)
+		return nil, g.e.blobError(g.e.blobPath(number), err)
 	}
 	return f, nil
 }
@@ -78,7 +72,7 @@ func (g *guardFS) openBlob(number uint64, options []vfs.OpenOption) (_ vfs.File,
 // doesn't say which file has a damaged block.
 type checkedBlob struct {
 	vfs.File
-	owner  *blobs
+	owner  *engineCore
 	number uint64
 	shared bool // File has no descriptor of its own
 }
@@ -98,3 +92,39 @@ func (f *checkedBlob) ReadAt(p []byte, offset int64) (_ int, err error) {
 
 // inBlobFile reports whether an iterator's value is a reference to a blob file.
 func inBlobFile(v pebble.LazyValue) bool { return v.Fetcher != nil && v.Fetcher.BlobFileID != 0 }
+
+// hasBlobFormat reports whether the store's format allows blob files.
+func (e *engineCore) hasBlobFormat() bool { return e.format.Load() >= blobFormat }
+
+// setBlobTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
+// stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: Engine.mu is held.
+func (e *engineCore) setBlobTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
+	next.inBlobs = cloneOrMake(old.inBlobs)
+	for id, kind := range kinds {
+		if kind == InBlobFiles {
+			next.inBlobs[id] = true
+		} else {
+			delete(next.inBlobs, id)
+		}
+	}
+	if len(next.inBlobs) == 0 {
+		return nil
+	}
+	return e.enableBlobFiles(blobFormat)
+}
+
+// enableBlobFiles raises the store's format, and then Pebble's.
+func (e *engineCore) enableBlobFiles(format int) error {
+	if err := e.raiseFormat(format); err != nil {
+		return err
+	}
+	e.formatMu.Lock() // Pebble refuses a second caller
+	defer e.formatMu.Unlock()
+	if e.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
+		return nil
+	}
+	if err := e.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation); err != nil {
+		return fmt.Errorf("storage: enable blob files in %s: %w", e.dir, err)
+	}
+	return nil
+}

@@ -98,7 +98,7 @@ func TestAFullDiskFreesLargeBlobFiles(t *testing.T) {
 			if least < tightFloor/8*eighthsForLogs || free < tightFloor/8*eighthsToSweep {
 				t.Errorf("%s: %d bytes are free, and only %d were", name, free, least)
 			}
-			if copied := e.blobs.rewriter.rewritten.Load() + e.blobs.relocated.Load(); copied > before {
+			if copied := e.Blobs.rewriter.rewritten.Load() + e.Blobs.relocated.Load(); copied > before {
 				t.Errorf("%s: %d bytes were rewritten, in a table of %d", name, copied, before)
 			}
 			if size := e.FileBytes(); !c.snapshot && (size < before*45/100 || size > before*65/100) {
@@ -156,7 +156,7 @@ func TestRelocationInTheReserveWaitsForOtherCompactions(t *testing.T) {
 		e.compactor.turn <- struct{}{}
 		fs.set(tightFloor-1, false)
 		settleBlobs()
-		if n := e.blobs.relocated.Load(); n > 0 {
+		if n := e.Blobs.relocated.Load(); n > 0 {
 			t.Errorf("%d bytes were relocated during a piece", n)
 		}
 		<-e.compactor.turn

@@ -1,8 +1,6 @@
 package storage
 
 import (
-	"bytes"
-	"cmp"
 	"math"
 	"slices"
 
@@ -10,14 +8,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
 const (
-	// lastLevel is Pebble's lowest level.
-	lastLevel = 6
 	// anyDepth makes a compaction copy references, and noDepth makes it copy the rows to new files.
 	anyDepth, noDepth = math.MaxInt32, 0
 	// selectedBloomBits gives about 0.1% false positives.
@@ -78,16 +75,16 @@ func inputsByTable(inputs []pebble.LevelInfo) map[row.StorageID]tableBytes {
 	return sizes
 }
 
-// begin plans the caller's compaction. A flush is one without inputs. Pebble's lock is held.
-func (bs *blobs) begin(c pebble.CompactionInfo) {
-	if !bs.enabled() {
+// Begin implements BlobHooks.
+func (bs *blobs) Begin(c pebble.CompactionInfo) {
+	if !bs.hasBlobFormat() {
 		return
 	}
 	tables, last := bs.tables.Load(), c.Output.Level == lastLevel
 	mayCopy := tables.inBlobs != nil && !bs.space.full.Load()
 	returns := func(id row.StorageID) bool {
-		t := tables.kinds.get(id)
-		return t != nil && t.large.credit.returning.Load()
+		t := tables.get(id)
+		return t != nil && largeOf(t).credit.returning.Load()
 	}
 	plan := &blobPlan{tables: slices.DeleteFunc(slices.Clone(bs.selection.selected()), returns), work: newScheduledWork()}
 	plan.keysCodecs = map[row.StorageID]*block.CompressionProfile{}
@@ -99,9 +96,9 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 		switch {
 		case size.referenced == 0:
 			continue
-		case !mayCopy || !tables.ordinary(tables.kinds.get(id)):
+		case !mayCopy || !isOrdinary(tables, tables.get(id)):
 			kept += size.referenced
-		case bs.format.Load() < rowBlobFormat, returns(id), last && size.inline > size.referenced && !bs.selection.has(id):
+		case bs.format.Load() < rowBlobFormat, returns(id), last && size.inline > size.referenced && !bs.sets.selects(id):
 			continue // its rows return to the SSTables
 		default:
 			rows.inline += size.inline
@@ -127,16 +124,41 @@ func (bs *blobs) begin(c pebble.CompactionInfo) {
 	bs.plans.Store(direct.Job(), plan)
 }
 
-// end drops the caller's plan.
-func (bs *blobs) end() {
+// end drops the caller's plan, and wakes the job that follows a flush or a compaction.
+func (bs *blobs) end(flush bool) {
 	if plan, ok := bs.plans.LoadAndDelete(direct.Job()); ok {
 		plan.(*blobPlan).reads.Close()
+	}
+	if flush {
+		background.Signal(bs.selection.look)
+	} else {
+		background.Signal(bs.rewriter.look)
+	}
+}
+
+// Work implements BlobHooks.
+func (bs *blobs) Work() *scheduledWork {
+	if plan := bs.plan(); plan != nil {
+		return plan.work
+	}
+	return nil
+}
+
+// configure adds the policies of blob files to Pebble's options.
+func (bs *blobs) configure(p *pebble.Options) {
+	for i := range lastLevel {
+		p.Levels[i].FilterPolicy = upperFilters{bloomBits, bs}
+	}
+	p.Experimental.ValueSeparationPolicy = bs.blobPolicy
+	p.CompactionConcurrencyRange = func() (normal, most int) { // A rewrite of blob files is long, so it comes on top.
+		rewrites := min(int(bs.rewriter.running.Load()), 1)
+		return bs.shares.Compactions + rewrites, bs.shares.MostCompactions + rewrites
 	}
 }
 
 // plan returns the caller's plan, or nil.
 func (bs *blobs) plan() *blobPlan {
-	if !bs.enabled() {
+	if !bs.hasBlobFormat() {
 		return nil
 	}
 	stored, _ := bs.plans.Load(direct.Job())
@@ -147,8 +169,8 @@ func (bs *blobs) plan() *blobPlan {
 // blobPolicy is Pebble's policy for the spans that blobSpan allows blob files.
 func (bs *blobs) blobPolicy() pebble.ValueSeparationPolicy {
 	policy := pebble.ValueSeparationPolicy{
-		Enabled:               bs.enabled(),
-		MinimumSize:           min(minBlobBytes, bs.selection.minBytes),
+		Enabled:               bs.hasBlobFormat(),
+		MinimumSize:           min(minBlobBytes, bs.sets.minBytes),
 		MaxBlobReferenceDepth: anyDepth,
 		TargetGarbageRatio:    1, // invariant 2
 	}
@@ -166,11 +188,6 @@ func (bs *blobs) blobCodec() *block.CompressionProfile {
 	return block.NoCompression
 }
 
-// lastCodec returns a table's codec on the last level.
-func (s *tableSet) lastCodec(id row.StorageID) *block.CompressionProfile {
-	return cmp.Or(s.codecs[id], defaultCompression.Levels[lastLevel])
-}
-
 // blobSpan says whether the files that begin at a key may refer to blob files. They have to end by end (nil: nowhere), and
 // it returns the end that also gives each table with references its own files.
 func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePolicy, []byte) {
@@ -180,7 +197,7 @@ func (bs *blobs) blobSpan(s *tableSet, start, end []byte) (pebble.ValueStoragePo
 	}
 	plan.reads.Serve()
 	next, found := slices.BinarySearch(plan.tables, id)
-	plan.selected = found && bs.selection.has(id)
+	plan.selected = found && bs.sets.selects(id)
 	if found || s.inBlobs[id] {
 		// A blob file may never be written again, so it gets the codec of the last level at once.
 		plan.codec = *s.lastCodec(id)
@@ -217,10 +234,9 @@ func (bs *blobs) keysCodec(s *tableSet, id row.StorageID) *block.CompressionProf
 	return nil
 }
 
-// earlierEnd returns the earlier of an end (nil: none) and a key.
-func earlierEnd(end, key []byte) []byte {
-	if end == nil || bytes.Compare(key, end) < 0 {
-		return key
-	}
-	return end
-}
+// sparingCompression is for blocks that most reads need, and that are a small part of their table.
+var sparingCompression = func() *block.CompressionProfile {
+	profile := *block.FastestCompression
+	profile.MinReductionPercent = 50
+	return &profile
+}()

@@ -162,7 +162,7 @@ func TestCompactionReadsEachBlockOfBlobFilesOnce(t *testing.T) {
 			flushEach(t, e, e.db.Set, i*rowsEach, (i+1)*rowsEach, of)
 		}
 		lower, upper := keys.TableSpan(testTable)
-		e.blobs.rewriter.want(pebble.KeyRange{Start: lower, End: upper})
+		e.Blobs.want(pebble.KeyRange{Start: lower, End: upper})
 		check(t, e.db.Compact(t.Context(), lower, upper, false))
 		reads, left := e.direct.Blobs.Reads(), len(allBlobs(must(e.files())))
 		if most := uint64(files*rowsEach/rowsPerBlock + 2*files); reads > most || left != 1 {
@@ -264,7 +264,7 @@ func TestBlobFileHealsAfterAMergeMetItsDamage(t *testing.T) {
 				t.Fatalf("damage %d, a compaction: %v", kind, err)
 			}
 			cutOutSuspects(t, e)
-			if n := len(e.Integrity.Loss().Spans); n > maxBlobSpans {
+			if n := len(e.Loss().Spans); n > maxBlobSpans {
 				t.Errorf("damage %d: %d spans are lost", kind, n)
 			}
 			regainFrom(t, e, nil)
@@ -282,7 +282,7 @@ func TestRepairOfALostBlobFileKeepsTheRowsBetween(t *testing.T) {
 	check(t, errors.Join(e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)), e.Close()))
 	e = openSeparated(t, fs, func(o *Options) { o.Still = true })
 	defer func() { check(t, e.Close()) }()
-	if large, _ := countCells(t, e); large != 400 || len(scrubbed(t, e)) > 0 || len(must(e.Integrity.Lost())) != 1 {
-		t.Errorf("%d rows are left; damage: %v; lost: %v", large, scrubbed(t, e), must(e.Integrity.Lost()))
+	if large, _ := countCells(t, e); large != 400 || len(scrubbed(t, e)) > 0 || len(must(e.Lost())) != 1 {
+		t.Errorf("%d rows are left; damage: %v; lost: %v", large, scrubbed(t, e), must(e.Lost()))
 	}
 }

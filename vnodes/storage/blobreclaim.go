@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
@@ -39,11 +38,11 @@ const (
 // flushedPageBytes bounds the keys and rows that one iterator reads from SSTables.
 var flushedPageBytes = sizes.Vary("storage.flushedPageBytes", 4<<20, 64)
 
-// leftGarbage notes that rows of a table were overwritten or deleted. REQUIRES: that change is visible.
-func (bs *blobs) leftGarbage(id row.StorageID) {
+// LeftGarbage implements BlobHooks.
+func (bs *blobs) LeftGarbage(id row.StorageID) {
 	tables := bs.tables.Load()
-	if t := tables.kinds.get(id); t != nil && tables.inBlobs[id] {
-		t.reclaimed.Store(false)
+	if t := tables.get(id); t != nil && tables.inBlobs[id] {
+		largeOf(t).reclaimed.Store(false)
 		background.Signal(bs.look)
 	}
 }
@@ -51,18 +50,18 @@ func (bs *blobs) leftGarbage(id row.StorageID) {
 // reclaimBlobs frees the space of deleted rows in blob files. Pebble would not: it compacts a level by its size, and
 // the tombstone of a large row is small.
 func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed error) {
-	if err := sleep(ctx, max(bs.pause, reclaimPause)); err != nil {
+	if err := background.Sleep(ctx, max(bs.pause, reclaimPause)); err != nil {
 		return err
 	}
 	begun, tables := time.Now(), bs.tables.Load()
 	for _, id := range slices.Sorted(maps.Keys(tables.inBlobs)) {
-		t := tables.kinds.get(id)
-		if t == nil || t.reclaimed.Swap(true) {
+		t := tables.get(id)
+		if t == nil || largeOf(t).reclaimed.Swap(true) {
 			continue
 		}
 		if err := bs.unlessEnding(bs.reclaim(ctx, t, toleratedGarbage)); err != nil {
 			bs.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", id, "err", err)
-			bs.leftGarbage(id)
+			bs.LeftGarbage(id)
 			failed = err
 		}
 	}
@@ -73,10 +72,10 @@ func (bs *blobs) reclaimBlobs(ctx context.Context, _ *background.Run) (failed er
 // reclaim compacts a table, which copies only keys, and deletes the blob files that have no live row. It then empties
 // those that have more garbage than the tolerated share.
 func (bs *blobs) reclaim(ctx context.Context, t *table, tolerated float64) error {
-	if !t.separated.Load() { // rows that an older release stored would otherwise all be copied at once
+	if !largeOf(t).separated.Load() { // rows that an older release stored would otherwise all be copied at once
 		_, err := bs.relocate(ctx, t.id, nil)
 		if err == nil {
-			t.separated.Store(true)
+			largeOf(t).separated.Store(true)
 		} else if !errors.Is(err, storeapi.ErrDiskFull) || !bs.compactsInReserve(t.id) {
 			return err
 		}
@@ -131,7 +130,7 @@ func (bs *blobs) emptyInReserve(ctx context.Context, id row.StorageID, sparse ma
 	if moved, err := bs.relocateSome(ctx, id, sparse, room); err != nil || !moved {
 		return err
 	}
-	if err := bs.compactor.flush(ctx); err != nil {
+	if err := bs.Flush(ctx); err != nil {
 		return err
 	}
 	lower, upper := keys.TableSpan(id)
@@ -146,7 +145,7 @@ func (bs *blobs) holdsChunks(id row.StorageID) bool { return bs.tables.Load().in
 // admitRelocation lets an ordinary table use the reserve, as its sweeps and compactions do.
 func (bs *blobs) admitRelocation(id row.StorageID) error {
 	if bs.holdsChunks(id) {
-		return errors.Join(bs.space.admit(), bs.placement.admit(id))
+		return errors.Join(bs.space.admit(), bs.admitTable(id))
 	}
 	return bs.space.admitFreeing(eighthsToCompact)
 }
@@ -161,8 +160,8 @@ func (bs *blobs) compactsInReserve(id row.StorageID) bool {
 // what its disks take until they refuse writes.
 func (bs *blobs) relocationRoom(id row.StorageID) int64 {
 	guards := []*spaceGuard{&bs.space}
-	if l := bs.placement.layout.Load(); l != nil && l.guards[id] != nil {
-		guards = append(guards, l.guards[id])
+	if g := bs.hooks.Tablespaces.GuardOf(id); g != nil {
+		guards = append(guards, g)
 	}
 	room := int64(math.MaxInt64)
 	for _, g := range guards {
@@ -220,7 +219,7 @@ func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64
 			return nil
 		}
 		if bs.space.full.Load() && unflushed >= bs.space.floor/reserveLogShare {
-			if err := bs.compactor.flush(ctx); err != nil {
+			if err := bs.Flush(ctx); err != nil {
 				return err
 			}
 			unflushed = 0
@@ -244,17 +243,6 @@ func (bs *blobs) relocate(ctx context.Context, id row.StorageID, from map[uint64
 	return moved, err
 }
 
-// writeAgain collapses a key of an ordinary table.
-func (bs *blobs) writeAgain(key []byte) error {
-	if err := bs.enter(); err != nil {
-		return err
-	}
-	defer bs.leave()
-	token, _, _ := keys.Parse(nil, key)
-	bs.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(keys.TableOf(key), token), key: key})
-	return bs.verdict(nil)
-}
-
 // flushedRow says where a row is stored.
 type flushedRow struct {
 	key   []byte
@@ -265,7 +253,7 @@ type flushedRow struct {
 // eachFlushedRow calls do for the rows in a table's files, for as long as the table exists. No iterator is open
 // meanwhile, so do may wait.
 func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(flushedRow) error) error {
-	for from, upper := keys.TableSpan(id); from != nil && ctx.Err() == nil && bs.tables.Load().kinds.get(id) != nil; {
+	for from, upper := keys.TableSpan(id); from != nil && ctx.Err() == nil && bs.table(id) != nil; {
 		it, err := lend.Iter(bs.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 		if err != nil {
 			return err
@@ -299,12 +287,24 @@ func (bs *blobs) eachFlushedRow(ctx context.Context, id row.StorageID, do func(f
 	return ctx.Err()
 }
 
-// sleep waits for a time, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
+const (
+	// flushPoll is how often a compaction looks whether a flush has ended.
+	flushPoll = 8 * time.Millisecond
+	// maxCompactionWait bounds how long a compaction waits for a moment without a flush.
+	maxCompactionWait = 10 * time.Second
+)
+
+// compact compacts a table with blob files. That may begin with a flush, so it first lets a running one end:
+// the second flush would take a third memtable.
+func (bs *blobs) compact(ctx context.Context, id row.StorageID) error {
+	for begun := time.Now(); bs.flushing.running.Load() && time.Since(begun) < maxCompactionWait; {
+		if err := background.Sleep(ctx, flushPoll); err != nil {
+			return err
+		}
 	}
+	lower, upper := keys.TableSpan(id)
+	if !bs.holdsChunks(id) {
+		return bs.compactor.compact(ctx, lower, upper)
+	}
+	return bs.compactSpan(ctx, lower, upper)
 }

@@ -36,9 +36,8 @@ const (
 // A blob file is deleted when all pieces that share it are rewritten. Each rewrite leaves more garbage to its
 // neighbours, so always taking the piece with the most garbage finishes one region before it begins another.
 type blobRewriter struct {
-	part
+	*Store
 	owner  *blobs
-	touch  spanToucher
 	depth  int                             // maxBlobDepth, but for tests
 	look   chan struct{}                   // wakes rewriteDue, capacity 1
 	states map[row.StorageID]*rewriteState // only rewriteDue uses it
@@ -56,9 +55,9 @@ type rewriteState struct {
 }
 
 // want makes compactions of a span into the last level copy their rows, until the result is called.
-func (r *blobRewriter) want(span pebble.KeyRange) (done func()) {
-	r.wanted.Store(&span, nil)
-	return func() { r.wanted.Delete(&span) }
+func (bs *blobs) want(span pebble.KeyRange) (done func()) {
+	bs.rewriter.wanted.Store(&span, nil)
+	return func() { bs.rewriter.wanted.Delete(&span) }
 }
 
 // wants reports whether an input of a compaction overlaps a wanted span.
@@ -121,7 +120,7 @@ func (r *blobRewriter) rewriteDue(ctx context.Context, _ *background.Run) error 
 // refused, and the next pass may use the reserve.
 func (r *blobRewriter) rest(ctx context.Context, pause time.Duration, wasFull bool) error {
 	for ; pause > 0 && (wasFull || !r.space.full.Load()); pause -= surveyPause {
-		if err := sleep(ctx, min(pause, surveyPause)); err != nil {
+		if err := background.Sleep(ctx, min(pause, surveyPause)); err != nil {
 			return err
 		}
 	}
@@ -160,7 +159,11 @@ func (r *blobRewriter) hasRoom(t *blobTable) bool {
 
 // rewriteTable leaves a table's blob files without garbage and, if the disk has room, in key order.
 // REQUIRES: the table was just compacted.
-func (r *blobRewriter) rewriteTable(ctx context.Context, id row.StorageID) error {
+func (bs *blobs) rewriteTable(ctx context.Context, id row.StorageID) error {
+	if bs.format.Load() < rowBlobFormat {
+		return nil
+	}
+	r := &bs.rewriter
 	tables, err := r.survey(ctx)
 	t := tables[id]
 	if t == nil || t.garbage == 0 && len(t.deeperThan(1)) == 0 {
@@ -186,7 +189,7 @@ func (r *blobRewriter) rewrite(ctx context.Context, id row.StorageID, p *blobPie
 	}
 	r.running.Add(1)
 	defer r.running.Add(-1)
-	defer r.want(p.span)()
+	defer r.owner.want(p.span)()
 	watching, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() { r.watchUrgency(watching, id) })
@@ -201,18 +204,18 @@ func (r *blobRewriter) rewrite(ctx context.Context, id row.StorageID, p *blobPie
 
 // watchUrgency wants the worse pieces of a table whenever the table has urgentGarbage, until ctx ends.
 func (r *blobRewriter) watchUrgency(ctx context.Context, id row.StorageID) {
-	for err := sleep(ctx, urgencyLook); err == nil; {
+	for err := background.Sleep(ctx, urgencyLook); err == nil; {
 		var wants []func()
 		begun := time.Now()
 		tables, _ := r.survey(ctx) // rewriteDue reports errors
 		if t := tables[id]; t != nil && t.share() > urgentGarbage {
 			for _, p := range t.pieces {
 				if p.share() >= t.share() {
-					wants = append(wants, r.want(p.span))
+					wants = append(wants, r.owner.want(p.span))
 				}
 			}
 		}
-		err = sleep(ctx, max(urgencyLook, reclaimSpacing*time.Since(begun)))
+		err = background.Sleep(ctx, max(urgencyLook, reclaimSpacing*time.Since(begun)))
 		for _, done := range wants {
 			done()
 		}

@@ -2,17 +2,13 @@ package storage
 
 import (
 	"cmp"
-	"fmt"
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage/direct"
-	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // minBlobBytes is the smallest row that goes to a blob file. Tombstones are smaller.
@@ -28,72 +24,74 @@ const minBlobBytes = 256
 //     reference is the number in the file's name.
 //  3. The format file says blobFormat before Pebble's format is raised, and rowBlobFormat before a table is selected.
 type blobs struct {
-	part
+	*Store
 	look chan struct{} // wakes reclaimBlobs, capacity 1
 
 	selection blobSelection
-	sets      blobSets
 	rewriter  blobRewriter
-	compactor *compactor
 	plans     sync.Map // direct.Job -> *blobPlan
-	failures  storefile.BlobFailures
 
 	relocated atomic.Uint64 // bytes
 	pause     time.Duration // before the next run of reclaimBlobs, which alone uses it
 
-	braking storefile.IOLock // Writes take turns in awaitFlush, so that more writers do not weaken it.
 }
 
-func (bs *blobs) init(core *engineCore, o *Options, touch spanToucher, c *compactor) {
-	bs.engineCore, bs.compactor, bs.look = core, c, make(chan struct{}, 1)
-	bs.braking = make(storefile.IOLock, 1)
-	bs.sets.init(core, &bs.selection)
-	bs.selection.init(core, o.EagerBlobBytes, bs.sets.stale)
+func (bs *blobs) init(s *Store, o *Options) {
+	bs.Store, bs.look = s, make(chan struct{}, 1)
+	bs.selection = blobSelection{Store: s, eager: o.EagerBlobBytes > 0, look: make(chan struct{}, 1)}
+	bs.selection.ids.Store(new([]row.StorageID))
 	bs.rewriter = blobRewriter{
-		part: bs.part, owner: bs, touch: touch, depth: cmp.Or(o.blobDepth, maxBlobDepth), look: make(chan struct{}, 1),
+		Store: s, owner: bs, depth: cmp.Or(o.blobDepth, maxBlobDepth), look: make(chan struct{}, 1),
 		states: map[row.StorageID]*rewriteState{},
 	}
 }
 
-func (bs *blobs) start(reader *direct.Reader) {
-	bs.sets.start(reader)
+func (bs *blobs) start(o *Options) {
+	o.Metrics.CounterFunc("nodedb_storage_blob_relocated_bytes_total",
+		"Bytes of chunks rewritten into new blob files, so that older files can be deleted.",
+		func() float64 { return float64(bs.relocated.Load()) })
+	o.Metrics.CounterFunc("nodedb_storage_blob_rewritten_bytes_total",
+		"Bytes of large rows compacted into new blob files, to free space or restore key order.",
+		func() float64 { return float64(bs.rewriter.rewritten.Load()) })
+	if o.Still || o.scrubbing {
+		return
+	}
 	bs.jobs.Start(background.Job{Name: "blob_selection", Wake: bs.selection.look, Step: bs.selection.selectTables})
 	bs.jobs.Start(background.Job{Name: "blob_rewrite", Wake: bs.rewriter.look, Step: bs.rewriter.rewriteDue})
 	bs.jobs.Start(background.Job{Name: "blob_reclaim", Wake: bs.look, Step: bs.reclaimBlobs})
 }
 
-// enabled reports whether the store's format allows blob files.
-func (bs *blobs) enabled() bool { return bs.format.Load() >= blobFormat }
-
-// setTables notes which tables have blob files, and raises the store's format for the first of them. A dropped table
-// stays noted, or a compaction before its deletion would copy all its rows into SSTables. REQUIRES: Engine.mu is held.
-func (bs *blobs) setTables(old, next *tableSet, kinds map[row.StorageID]TableKind) error {
-	next.inBlobs = cloneOrMake(old.inBlobs)
-	for id, kind := range kinds {
-		if kind == InBlobFiles {
-			next.inBlobs[id] = true
-		} else {
-			delete(next.inBlobs, id)
+// follow is told of each change of the tables.
+func (bs *blobs) follow(old, next *tableSet) {
+	for id := range next.inBlobs {
+		if !old.inBlobs[id] {
+			largeOf(next.get(id)).separated.Store(false)
+			bs.LeftGarbage(id)
 		}
 	}
-	if len(next.inBlobs) == 0 {
-		return nil
-	}
-	return bs.enableBlobFiles(blobFormat)
+	background.Signal(bs.rewriter.look)
 }
 
-// enableBlobFiles raises the store's format, and then Pebble's.
-func (e *engineCore) enableBlobFiles(format int) error {
-	if err := e.raiseFormat(format); err != nil {
+// allow lets ordinary tables have blob files.
+func (bs *blobs) allow() {
+	s := &bs.selection
+	if s.allowed.Load() || bs.enter() != nil {
+		return
+	}
+	defer bs.leave()
+	s.allowed.Store(!s.eager || bs.enableBlobFiles(rowBlobFormat) == nil)
+}
+
+// Selected implements BlobHooks.
+func (bs *blobs) Selected() []row.StorageID { return bs.selection.selected() }
+
+// Deleted implements BlobHooks.
+func (bs *blobs) Deleted(number uint64) { bs.rewriter.sizes.Delete(number) }
+
+// compactChunks frees the space of all deleted rows in a table of chunks.
+func (bs *blobs) compactChunks(ctx context.Context, t *table) error {
+	if err := bs.space.admit(); err != nil && !bs.compactsInReserve(t.id) {
 		return err
 	}
-	e.formatMu.Lock() // Pebble refuses a second caller
-	defer e.formatMu.Unlock()
-	if e.db.FormatMajorVersion() >= pebble.FormatValueSeparation {
-		return nil
-	}
-	if err := e.db.RatchetFormatMajorVersion(pebble.FormatValueSeparation); err != nil {
-		return fmt.Errorf("storage: enable blob files in %s: %w", e.dir, err)
-	}
-	return nil
+	return bs.reclaim(ctx, t, 0)
 }

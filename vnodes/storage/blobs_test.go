@@ -90,8 +90,8 @@ func blobRowsAreWrittenOnce(t *testing.T) {
 	apply(t, e, insert(otherTable, "k", "", 1, strings.Repeat("x", 5*blobRowBytes)))
 	check(t, errors.Join(e.CompactTable(t.Context(), testTable), e.CompactTable(t.Context(), otherTable)))
 	wantBlobRows(t, e, 200)
-	if all := e.db.Metrics().Total(); all.BlobBytesCompacted > all.BlobBytesFlushed || e.blobs.relocated.Load() > 0 {
-		t.Errorf("rows were written again: %d, %d", all.BlobBytesCompacted, e.blobs.relocated.Load())
+	if all := e.db.Metrics().Total(); all.BlobBytesCompacted > all.BlobBytesFlushed || e.Blobs.relocated.Load() > 0 {
+		t.Errorf("rows were written again: %d, %d", all.BlobBytesCompacted, e.Blobs.relocated.Load())
 	}
 	apply(t, e, blobRow(200))
 	check(t, e.Close())
@@ -386,7 +386,7 @@ func TestRepairOfBlobFilesLosesOnlyWhatItNames(t *testing.T) {
 			t.Fatalf("seed %d: %d damaged files, want %d: %v", seed, len(damage), hit, err)
 		}
 		e = openBlobs(t, fs, func(o *Options) { o.Still = true }) // which shows what is left of the lost spans
-		lost := must(e.Integrity.Lost())
+		lost := must(e.Lost())
 		want := slices.DeleteFunc(before, func(r readRow) bool {
 			token := vnodes.PartitionToken([]byte(r.key))
 			return slices.ContainsFunc(lost, func(s Span) bool { return s.First <= token && token <= s.Last })

@@ -5,31 +5,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
-	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
-
-// allBlobs returns the numbers of the blob files that some SSTables refer to, ascending.
-func allBlobs(files []pebble.SSTableInfo) []uint64 {
-	numbers := map[uint64]bool{}
-	for i := range files {
-		for _, id := range files[i].GetBlobReferenceFiles() {
-			numbers[uint64(id)] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(numbers))
-}
 
 // maxBlobSpans bounds the spans of one damaged blob file. Each span is cut out, recorded and rebuilt by itself, and a
 // file may have the rows of 100,000 scattered tokens.
@@ -45,54 +29,26 @@ type damagedBlob struct {
 }
 
 // referrers returns the damaged blob files by their numbers, and the SSTables that refer to any of them.
-func (bs *blobs) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTableInfo, error) {
+func (in *Integrity) referrers(damage []Damage) (map[uint64]*Damage, []pebble.SSTableInfo, error) {
 	damaged := map[uint64]*Damage{}
 	for i, d := range damage {
 		if d.blob != nil {
 			damaged[d.blob.number] = &damage[i]
 		}
 	}
-	files, err := bs.files()
+	files, err := in.files()
 	files = slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool {
 		return !slices.ContainsFunc(blobsOf(&f), func(number uint64) bool { return damaged[number] != nil })
 	})
 	return damaged, files, err
 }
 
-// withoutLogs lets Pebble read the manifest of a locked store, and replay no WAL.
-type withoutLogs struct{ vfs.FS }
-
-// List implements vfs.FS.
-func (fs withoutLogs) List(dir string) ([]string, error) {
-	names, err := fs.FS.List(dir)
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".log") }), err
-}
-
-// Lock implements vfs.FS.
-func (withoutLogs) Lock(string) (io.Closer, error) { return storefile.BlackHole{}, nil }
-
-// checkExist refuses a store that lacks a blob file, as Pebble does for SSTables. It runs before Pebble opens the store,
-// because that starts compactions, and Pebble 2.1.7 panics if one needs such a file.
-func (bs *blobs) checkExist(o *Options) error {
-	if o.scrubbing || !bs.enabled() {
-		return nil
-	}
-	_, missing, err := manifestFiles(o)
-	if len(missing) > 0 {
-		err = fmt.Errorf("%w: %s is missing", pebble.ErrCorruption, missing[0])
-	}
-	if err != nil {
-		return openError(o, err)
-	}
-	return nil
-}
-
-// scrub checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
-func (bs *blobs) scrub(ctx context.Context, r *direct.BlobReader, number uint64) (_ *Damage, size int) {
+// scrubBlob checks a blob file, and returns its size. The damage is nil if the file is whole, and has no spans yet.
+func (in *Integrity) scrubBlob(ctx context.Context, r *direct.BlobReader, number uint64) (_ *Damage, size int) {
 	task := sched.Begin(ctx)
 	defer task.End()
-	path, whole := bs.blobPath(number), map[blob.BlockID]bool{}
-	f, why := r.Open(bs.fs.FS, path)
+	path, whole := in.blobPath(number), map[blob.BlockID]bool{}
+	f, why := r.Open(in.fs.FS, path)
 	if why == nil {
 		for i := range r.Blocks() {
 			task.Disk(r.Size() / r.Blocks())
@@ -105,18 +61,18 @@ func (bs *blobs) scrub(ctx context.Context, r *direct.BlobReader, number uint64)
 	if why == nil {
 		return nil, size
 	}
-	return &Damage{File: bs.placement.realPath(path), Why: why, blob: &damagedBlob{number: number, whole: whole}}, size
+	return &Damage{File: in.suspects.realPath(path), Why: why, blob: &damagedBlob{number: number, whole: whole}}, size
 }
 
 // trace finds the rows of damaged blob files. It leaves out the files that are no longer in use.
-func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first, last []byte) []Span) ([]Damage, error) {
+func (in *Integrity) trace(ctx context.Context, damage []Damage) ([]Damage, error) {
 	if len(damage) == 0 {
 		return nil, nil
 	}
-	damaged, files, err := bs.referrers(damage)
+	damaged, files, err := in.referrers(damage)
 	unreadable := map[uint64][]blobReference{}
 	for i := 0; err == nil && i < len(files); i++ {
-		err = bs.eachReference(ctx, &files[i], func(key []byte, number uint64, at *blob.InlineHandle) {
+		err = in.eachReference(ctx, &files[i], func(key []byte, number uint64, at *blob.InlineHandle) {
 			switch d := damaged[number]; {
 			case d == nil:
 			case d.blob.whole[at.BlockID]:
@@ -127,7 +83,7 @@ func (bs *blobs) trace(ctx context.Context, damage []Damage, spansOf func(first,
 		})
 	}
 	for _, number := range slices.Sorted(maps.Keys(unreadable)) {
-		err = cmp.Or(err, bs.assess(damaged[number], unreadable[number], spansOf))
+		err = cmp.Or(err, in.assessBlob(damaged[number], unreadable[number]))
 	}
 	inUse := allBlobs(files)
 	return slices.DeleteFunc(damage, func(d Damage) bool {
@@ -142,16 +98,16 @@ type blobReference struct {
 	at  blob.InlineHandle
 }
 
-// assess completes the Damage of a blob file from the rows that Pebble can't read. They are of one table.
-func (bs *blobs) assess(d *Damage, unreadable []blobReference, spansOf func(first, last []byte) []Span) error {
-	values, err := bs.blobRemains(d.blob.number)
+// assessBlob completes the Damage of a blob file from the rows that Pebble can't read. They are of one table.
+func (in *Integrity) assessBlob(d *Damage, unreadable []blobReference) error {
+	values, err := in.blobRemains(d.blob.number)
 	if err != nil {
 		return err
 	}
 	defer values.Close()
 	slices.SortFunc(unreadable, func(a, b blobReference) int { return bytes.Compare(a.key, b.key) })
 	for _, r := range unreadable {
-		token := spansOf(r.key, r.key)
+		token := in.spansOf(r.key, r.key)
 		d.Spans = append(d.Spans, token...)
 		if _, sound := values.Value(&r.at); !sound {
 			d.Missing, d.gaps = append(d.Missing, token...), append(d.gaps, direct.Gap{First: r.key, Last: r.key})
@@ -169,11 +125,11 @@ func (bs *blobs) assess(d *Damage, unreadable []blobReference, spansOf func(firs
 
 // eachReference calls do for the keys of an SSTable whose rows are in blob files. It skips what it can't read of the
 // SSTable, which scrubFile reports.
-func (bs *blobs) eachReference(
+func (in *Integrity) eachReference(
 	ctx context.Context, f *pebble.SSTableInfo, do func(key []byte, number uint64, at *blob.InlineHandle),
 ) error {
 	numbers := blobsOf(f)
-	_, err := bs.eachReadable(ctx, f, func(e direct.Entry) {
+	_, err := in.eachReadable(ctx, f, func(e direct.Entry) {
 		key := e.Key.UserKey
 		inBounds := bytes.Compare(key, f.Smallest.UserKey) >= 0 && bytes.Compare(key, f.Largest.UserKey) <= 0 // of a virtual SSTable
 		if inBounds && e.Blob != nil {
@@ -189,8 +145,8 @@ func hasManyTokens(d Damage) bool { return d.blob != nil && d.blob.tokens != nil
 // damage. The sound rows between those tokens stay, which matters where no other replica has them.
 //
 // REQUIRES: Pebble starts no compactions. One below the deletions would fail on the damage, and starve all others.
-func (bs *blobs) deleteTokens(damage []Damage) (others []Damage, err error) {
-	b := bs.db.NewBatch()
+func (in *Integrity) deleteTokens(damage []Damage) (others []Damage, err error) {
+	b := in.db.NewBatch()
 	for _, d := range damage {
 		if !hasManyTokens(d) {
 			others = append(others, d)
@@ -201,39 +157,39 @@ func (bs *blobs) deleteTokens(damage []Damage) (others []Damage, err error) {
 			_ = b.DeleteRange(keys.Start, keys.End, nil) // fails only for indexed batches
 		}
 	}
-	return others, errors.Join(bs.db.Apply(b, pebble.NoSync), b.Close())
+	return others, errors.Join(in.db.Apply(b, pebble.NoSync), b.Close())
 }
 
 // abandon saves the intact rows of damaged blob files, and compacts the SSTables that refer to them. Pebble then
 // deletes the files. REQUIRES: the damaged rows are cut out.
-func (bs *blobs) abandon(ctx context.Context, damage []Damage) error {
+func (in *Integrity) abandon(ctx context.Context, damage []Damage) error {
 	for _, d := range damage {
 		for _, key := range cmp.Or(d.blob, &damagedBlob{}).intact {
-			if err := bs.writeAgain(key); err != nil {
+			if err := in.writeAgain(key); err != nil {
 				return err
 			}
 		}
 	}
-	err := bs.renewReferrers(ctx, damage)
-	if _, left, _ := bs.referrers(damage); err == nil && len(left) > 0 {
+	err := in.renewReferrers(ctx, damage)
+	if _, left, _ := in.referrers(damage); err == nil && len(left) > 0 {
 		err = errors.New("a damaged blob file is still in use; run the repair again")
 	}
 	return err
 }
 
 // renewReferrers is renew for the SSTables that refer to damaged blob files.
-func (bs *blobs) renewReferrers(ctx context.Context, damage []Damage) error {
-	_, files, err := bs.referrers(damage)
+func (in *Integrity) renewReferrers(ctx context.Context, damage []Damage) error {
+	_, files, err := in.referrers(damage)
 	if err != nil || len(files) == 0 {
 		return err
 	}
 	var bounds [][]byte
 	for i := range files {
-		if err := bs.writeUnchanged(firstKey(&files[i])); err != nil {
+		if err := in.writeUnchanged(firstKey(&files[i])); err != nil {
 			return err
 		}
 		bounds = append(bounds, files[i].Smallest.UserKey, append(bytes.Clone(files[i].Largest.UserKey), 0))
 	}
 	// One compaction takes the saved rows and all deletions down together, so no level is merged without them.
-	return bs.compactSpan(ctx, slices.MinFunc(bounds, bytes.Compare), slices.MaxFunc(bounds, bytes.Compare))
+	return in.compactSpan(ctx, slices.MinFunc(bounds, bytes.Compare), slices.MaxFunc(bounds, bytes.Compare))
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block/blockkind"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
@@ -35,64 +34,34 @@ const (
 	narrowKeys = 2
 )
 
-// largeRowBytes is the smallest row of an ordinary table that goes to a blob file.
-var largeRowBytes = sizes.Vary("storage.largeRowBytes", 512, 32)
-
-// largeWrites is what a table has received of large rows since the last flush.
+// largeWrites is the state of a table: above all, what it has received of large rows since the last flush.
 type largeWrites struct {
 	bytes atomic.Int64
 	lean  int // flushes in a row at which the table failed the conditions; only selectTables uses it
 
 	credit readCredit
 
+	reclaimed atomic.Bool // nothing was overwritten or deleted since the last pass of reclaimBlobs began
+	separated atomic.Bool // such a pass has moved the rows of its SSTables to blob files
+
 	mu      sync.Mutex
 	samples []largeWrite
 	text    []byte // their first bytes, about a block in all
 }
 
-// largeWrite is a merge operand of a large row.
-type largeWrite struct {
-	key   []byte
-	bytes int
-}
-
-// replaces reports whether the write is most of a row of that size, so that writing the row again costs about as much.
-func (w *largeWrite) replaces(rowBytes int) bool { return rowBytes <= 2*w.bytes }
-
 // blobSelection is the part that selects the ordinary tables whose large rows go to blob files. It is not stored: a
 // table that is not selected keeps the references that it has.
 type blobSelection struct {
-	part
-	minBytes int  // of a large row
-	eager    bool // see Options.EagerBlobBytes
+	*Store
+	eager bool // see Options.EagerBlobBytes
 
 	allowed atomic.Bool
 	ids     atomic.Pointer[[]row.StorageID] // ascending
 	look    chan struct{}                   // wakes selectTables, capacity 1
-	changed chan struct{}                   // is signalled when ids changes
 }
 
-func (s *blobSelection) init(core *engineCore, eagerBytes int, changed chan struct{}) {
-	s.engineCore, s.minBytes, s.look, s.changed = core, largeRowBytes, make(chan struct{}, 1), changed
-	if eagerBytes > 0 {
-		s.minBytes, s.eager = eagerBytes, true
-	}
-	s.ids.Store(new([]row.StorageID))
-}
-
-// AllowRowBlobs lets ordinary tables have blob files. The first such table raises the store's format, so call it only
-// once no release without blob files can come back.
-func (e *Engine) AllowRowBlobs() {
-	s := &e.blobs.selection
-	if s.allowed.Load() || e.enter() != nil {
-		return
-	}
-	defer e.leave()
-	s.allowed.Store(!s.eager || e.enableBlobFiles(rowBlobFormat) == nil)
-}
-
-// ordinary reports whether a table may be selected.
-func (s *tableSet) ordinary(t *table) bool {
+// isOrdinary reports whether a table may be selected.
+func isOrdinary(s *tableSet, t *table) bool {
 	return t != nil && t.memory == nil && t.series == nil && !s.inBlobs[t.id]
 }
 
@@ -102,8 +71,8 @@ func (s *blobSelection) selected() (ids []row.StorageID) {
 		return *s.ids.Load()
 	}
 	tables := s.tables.Load()
-	for id, t := range tables.kinds.all {
-		if tables.ordinary(t) {
+	for id, t := range tables.all {
+		if isOrdinary(tables, t) {
 			ids = append(ids, id)
 		}
 	}
@@ -111,23 +80,18 @@ func (s *blobSelection) selected() (ids []row.StorageID) {
 	return ids
 }
 
-func (s *blobSelection) has(id row.StorageID) bool {
-	_, found := slices.BinarySearch(s.selected(), id)
-	return found
-}
-
-// note counts the write of a large row, and reports whether its table is selected.
-func (s *blobSelection) note(t *table, prefix []byte, r *row.Entry) bool {
-	size, stride := int64(len(r.Fragment)), s.memTable/selectedShare/sampledWrites
-	after := t.large.bytes.Add(size)
+// NoteWrite implements BlobHooks.
+func (bs *blobs) NoteWrite(t *table, prefix []byte, r *row.Entry) {
+	large := largeOf(t)
+	size, stride := int64(len(r.Fragment)), bs.memTable/selectedShare/sampledWrites
+	after := large.bytes.Add(size)
 	if before := (after - size) / stride; before < sampledWrites && before != after/stride {
 		sample := largeWrite{key: slices.Concat(prefix, []byte{keys.MarkerRow}, r.Clustering), bytes: len(r.Fragment)}
-		t.large.mu.Lock()
-		t.large.samples = append(t.large.samples, sample)
-		t.large.text = append(t.large.text, r.Fragment[:min(size, int64(blockBytes)/sampledWrites)]...)
-		t.large.mu.Unlock()
+		large.mu.Lock()
+		large.samples = append(large.samples, sample)
+		large.text = append(large.text, r.Fragment[:min(size, int64(blockBytes)/sampledWrites)]...)
+		large.mu.Unlock()
 	}
-	return s.has(t.id)
 }
 
 // selectTables runs after each flush.
@@ -137,16 +101,16 @@ func (s *blobSelection) selectTables(context.Context, *background.Run) (failed e
 	}
 	var ids []row.StorageID
 	tables := s.tables.Load()
-	for id, t := range tables.kinds.all {
-		if !tables.ordinary(t) {
+	for id, t := range tables.all {
+		if !isOrdinary(tables, t) {
 			continue
 		}
 		gains, err := s.gains(t)
 		failed = errors.Join(failed, err)
-		if t.large.lean++; gains {
-			t.large.lean = 0
+		if largeOf(t).lean++; gains {
+			largeOf(t).lean = 0
 		}
-		if gains || t.large.lean < maxLeanFlushes && s.has(id) && !t.large.credit.returning.Load() {
+		if gains || largeOf(t).lean < maxLeanFlushes && s.sets.selects(id) && !largeOf(t).credit.returning.Load() {
 			ids = append(ids, id)
 		}
 	}
@@ -155,23 +119,24 @@ func (s *blobSelection) selectTables(context.Context, *background.Run) (failed e
 			return s.unlessEnding(err)
 		}
 		s.ids.Store(&ids)
-		background.Signal(s.changed)
+		s.sets.selectionChanged()
 	}
 	return s.unlessEnding(failed)
 }
 
 // gains reports whether blob files suit what a table has received since the last call.
 func (s *blobSelection) gains(t *table) (bool, error) {
-	t.large.mu.Lock()
-	written, samples, text := t.large.bytes.Swap(0), t.large.samples, t.large.text
-	t.large.samples, t.large.text = nil, nil
-	t.large.mu.Unlock()
+	large := largeOf(t)
+	large.mu.Lock()
+	written, samples, text := large.bytes.Swap(0), large.samples, large.text
+	large.samples, large.text = nil, nil
+	large.mu.Unlock()
 	if written < s.memTable/selectedShare {
 		return false, nil
 	}
 	size, err := s.db.EstimateDiskUsage(keys.TableSpan(t.id))
 	memTables := int64(size) / s.memTable
-	if err != nil || t.large.credit.settle(written, int64(size)) || memTables < selectedMemTables {
+	if err != nil || large.credit.settle(written, int64(size)) || memTables < selectedMemTables {
 		return false, err
 	}
 	if memTables < zstdMemTables && getsZstd(s.tables.Load().lastCodec(t.id), text) {
@@ -214,3 +179,5 @@ func (s *blobSelection) suits(w *largeWrite) (bool, error) {
 	}
 	return keys <= narrowKeys && w.replaces(rowBytes), it.Close()
 }
+
+func largeOf(t *table) *largeWrites { return stateIn[largeWrites](&t.blobs) }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 const (
@@ -28,6 +30,8 @@ const (
 	collapsePause = 2 * time.Millisecond
 	// maxCollapseReaders bounds the goroutines of a round.
 	maxCollapseReaders = 16
+	// maxFlushWait bounds how long a write waits for a flush that is behind.
+	maxFlushWait = 50 * time.Millisecond
 )
 
 // A round has one goroutine for each rowsPerReader rows, up to maxCollapseReaders, so that disk reads overlap.
@@ -37,10 +41,10 @@ var rowsPerReader = sizes.Vary("storage.rowsPerReader", 64, 1)
 // becomes a Set if its key holds nothing. Any other large write to a selected table is collapsed in the background.
 // Neither changes a key's content, so both may be skipped.
 type blobSets struct {
-	part
-	selection *blobSelection
-	direct    *direct.Reader
-	claims    keyClaims
+	*engineCore
+	minBytes int              // of a large row
+	braking  storefile.IOLock // Writes take turns in awaitFlush, so that more writers do not weaken it.
+	claims   keyClaims
 
 	filters  atomic.Pointer[keyFilters] // nil: none
 	rewrites atomic.Uint64              // hotKeys.rewrites, as a writer has last seen it
@@ -60,14 +64,22 @@ type keyFilters struct {
 	rewrites uint64
 }
 
-func (s *blobSets) init(core *engineCore, selection *blobSelection) {
-	s.engineCore, s.selection = core, selection
+func (s *blobSets) init(shared *engineCore, eagerBytes int) {
+	s.engineCore, s.minBytes, s.braking = shared, cmp.Or(eagerBytes, largeRowBytes), make(storefile.IOLock, 1)
 	s.stale, s.queued = make(chan struct{}, 1), make(chan struct{}, 1)
 }
 
+// selects reports whether an ordinary table's large rows go to blob files.
+func (s *blobSets) selects(id row.StorageID) bool {
+	_, found := slices.BinarySearch(s.hooks.Blobs.Selected(), id)
+	return found
+}
+
+// selectionChanged has the filters of the selected tables loaded.
+func (s *blobSets) selectionChanged() { background.Signal(s.stale) }
+
 // start starts the jobs. They don't wait for the scheduler: each write that they miss costs compactions much more.
-func (s *blobSets) start(reader *direct.Reader) {
-	s.direct = reader
+func (s *blobSets) start() {
 	s.jobs.Start(background.Job{Name: "blob_filters", Control: true, Wake: s.stale, Step: s.loadFilters})
 	s.jobs.Start(background.Job{Name: "blob_collapse", Control: true, Wake: s.queued, Step: s.collapseRound})
 }
@@ -86,7 +98,7 @@ func (s *blobSets) allow(t *table) {
 // setsRows reports whether any mutation's table has setsRows. REQUIRES: a stripe is held.
 func (s *tableSet) setsRows(ms []row.Mutation) bool {
 	for i := range ms {
-		if (i == 0 || ms[i].Storage != ms[i-1].Storage) && s.kinds.get(ms[i].Storage).setsRows.Load() {
+		if (i == 0 || ms[i].Storage != ms[i-1].Storage) && s.get(ms[i].Storage).setsRows.Load() {
 			return true
 		}
 	}
@@ -108,7 +120,7 @@ func (s *blobSets) lookUpChunks(w *write) error {
 			continue
 		}
 		watch := s.hot.watch(key)
-		found, err := s.exists(w.tables.kinds.get(keys.TableOf(key)), key)
+		found, err := s.exists(w.tables.get(keys.TableOf(key)), key)
 		if err == nil && !found {
 			w.absent[string(key)] = watch
 		} else if watch.end(); err != nil {
@@ -142,7 +154,7 @@ func (s *blobSets) setNewRows(w *write) {
 		if !ok {
 			break
 		}
-		if kind != pebble.InternalKeyKindMerge || !w.tables.kinds.get(keys.TableOf(key)).setsRows.Load() {
+		if kind != pebble.InternalKeyKindMerge || !w.tables.get(keys.TableOf(key)).setsRows.Load() {
 			continue
 		}
 		r := batchRow{kind: &op[0], key: key, hash: xxhash.Sum64(key), bytes: len(value)}
@@ -150,7 +162,7 @@ func (s *blobSets) setNewRows(w *write) {
 		w.entered = append(w.entered, r.hash)
 		if id := keys.TableOf(key); w.chunks && w.tables.inBlobs[id] {
 			chunks = append(chunks, r)
-		} else if len(value) >= s.selection.minBytes && s.selection.has(id) && key[keys.Split(key)] == keys.MarkerRow {
+		} else if len(value) >= s.minBytes && s.selects(id) && key[keys.Split(key)] == keys.MarkerRow {
 			rows = append(rows, r)
 		}
 	}
@@ -227,7 +239,7 @@ func (s *blobSets) loadFilters(ctx context.Context, _ *background.Run) error {
 		old = f.Filters
 		old.Release()
 	}
-	ids, next := s.selection.selected(), &keyFilters{rewrites: s.rewrites.Load()}
+	ids, next := s.hooks.Blobs.Selected(), &keyFilters{rewrites: s.rewrites.Load()}
 	defer chargeSince(ctx, time.Now())
 	source := direct.FilterSource{
 		Wanted: func(first, last []byte) bool {
@@ -265,7 +277,7 @@ func (s *blobSets) enqueue(writes ...largeWrite) {
 
 // collapseRound collapses the rows that are waiting.
 func (s *blobSets) collapseRound(ctx context.Context, _ *background.Run) error {
-	if err := sleep(ctx, collapsePause); err != nil {
+	if err := background.Sleep(ctx, collapsePause); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -297,11 +309,11 @@ func (s *blobSets) collapseWrite(w *largeWrite) error {
 		return err
 	}
 	defer s.leave()
-	t := s.tables.Load().kinds.get(keys.TableOf(w.key))
+	t := s.table(keys.TableOf(w.key))
 	if t == nil {
 		return nil
 	}
-	if err := errors.Join(s.space.admit(), s.placement.admit(t.id)); err != nil {
+	if err := errors.Join(s.space.admit(), s.admitTable(t.id)); err != nil {
 		return err
 	}
 	k := hotKey{slot: doubtSlot(t.id, t.tokenIn(w.key)), step: collapseCold, key: w.key}
@@ -318,3 +330,40 @@ func (s *blobSets) collapseWrite(w *largeWrite) error {
 	}
 	return err
 }
+
+// awaitFlush delays a write to a table with blob files while the flush is behind. The new memtable then fills to five
+// sixths at most before the flush of a full one ends. Large rows take almost no CPU time, so the log could otherwise
+// run at the full rate of the disk, and fill more memtables.
+func (s *blobSets) awaitFlush() {
+	behind := func() bool { return s.flushing.running.Load() && s.flushLag() > s.memTable/3 }
+	if !behind() {
+		return
+	}
+	s.pace.slept.Add(1)
+	defer s.flushing.hurry()()
+	s.braking.Lock()
+	defer s.braking.Unlock()
+	for begun := time.Now(); behind() && time.Since(begun) < maxFlushWait; {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// largeRowBytes is the smallest row of an ordinary table that goes to a blob file.
+var largeRowBytes = sizes.Vary("storage.largeRowBytes", 512, 32)
+
+// largeWrite is a merge operand of a large row.
+type largeWrite struct {
+	key   []byte
+	bytes int
+}
+
+// replaces reports whether the write is most of a row of that size, so that writing the row again costs about as much.
+func (w *largeWrite) replaces(rowBytes int) bool { return rowBytes <= 2*w.bytes }
+
+// earnsCredit reports whether the read of a row of that size counts.
+func earnsCredit(rowBytes int) bool {
+	return rowBytes >= largeRowBytes && rowBytes < cachedKeysBlocks*blockBytes
+}
+
+// cachedKeysBlocks is the size of rows, in blocks, from which a table has so few keys that they stay cached.
+const cachedKeysBlocks = 2

@@ -85,7 +85,7 @@ func TestLargeRowsAreTheMergeOfTheirWrites(t *testing.T) {
 			r, fs, model := rand.New(rand.NewPCG(seed, 0)), disk.Crashable(), twin{}
 			e := openWithRowBlobs(t, fs)
 			stop := func() {
-				fresh, collapsed = fresh+e.blobs.sets.fresh.Load(), collapsed+e.blobs.sets.collapsed.Load()
+				fresh, collapsed = fresh+e.sets.fresh.Load(), collapsed+e.sets.collapsed.Load()
 				check(t, e.Close())
 			}
 			defer stop()
@@ -141,9 +141,9 @@ func TestLongBatchOfNewAndOldRows(t *testing.T) {
 		}
 		apply(t, e, first...)
 		awaitCollapses()
-		before := e.blobs.sets.fresh.Load()
+		before := e.sets.fresh.Load()
 		apply(t, e, second...)
-		if n := e.blobs.sets.fresh.Load() - before; direct.Enabled() && n != rows-rows/5 {
+		if n := e.sets.fresh.Load() - before; direct.Enabled() && n != rows-rows/5 {
 			t.Errorf("%d rows were known to be new, want %d", n, rows-rows/5)
 		}
 		for _, m := range slices.Concat(first, second) {

@@ -76,7 +76,7 @@ func (r *blobRewriter) survey(ctx context.Context) (map[row.StorageID]*blobTable
 			task.Checkpoint()
 			f := &levels[level][i].TableInfo
 			id := keys.TableOfBound(f.Smallest.UserKey)
-			if !tables.ordinary(tables.kinds.get(id)) {
+			if !isOrdinary(tables, tables.get(id)) {
 				continue
 			}
 			_, upper := keys.TableSpan(id)

@@ -17,7 +17,7 @@ import (
 // writes are noted from the first call on, until there was none for changed.Idle.
 //
 // Versions are opaque. They stay known across a restart if the table was sealed (changed_rows_saved.go).
-func (e *Engine) Changed(id row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool) {
+func (e *Store) Changed(id row.StorageID, since uint64, in rowkey.Interval) (list []rowkey.Interval, now uint64, known bool) {
 	t, err := e.tables.Load().find(id)
 	if err != nil || e.failed.Load() != nil {
 		return nil, 0, false
@@ -57,7 +57,7 @@ func (s *seals) note(t *table, add func(*changed.Log)) {
 func (s *seals) noteChanges(tables *tableSet, ms []row.Mutation) {
 	logged := make([]*table, 0, 16)
 	for i := range ms {
-		t := tables.kinds.get(ms[i].Storage)
+		t := tables.get(ms[i].Storage)
 		t.version.raise(ms[i].Token)
 		t.zones.Note(&ms[i])
 		if t.changed.Load() != nil && !slices.Contains(logged, t) {

@@ -70,7 +70,7 @@ func (m *changeMerger) run() {
 
 // logs returns the logs of all tables.
 func (m *changeMerger) logs() (logs []*changed.Log) {
-	for _, t := range m.seals.tables.Load().kinds.all {
+	for _, t := range m.seals.tables.Load().all {
 		if c := t.changed.Load(); c != nil {
 			logs = append(logs, c)
 		}

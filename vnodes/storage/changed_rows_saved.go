@@ -53,7 +53,7 @@ const (
 
 // seals are the sealed tables. The lock is taken after Engine.order and Engine.mu, and is held while a seal is broken.
 type seals struct {
-	part
+	*engineCore
 	count atomic.Int32 // of logs
 	look  chan struct{}
 
@@ -107,7 +107,7 @@ func (s *seals) unseal(tables *tableSet, ms []row.Mutation) error {
 		return nil
 	}
 	for i := range ms {
-		if c := tables.kinds.get(ms[i].Storage).changed.Load(); c != nil && c.Sealed.Load() {
+		if c := tables.get(ms[i].Storage).changed.Load(); c != nil && c.Sealed.Load() {
 			s.Lock()
 			s.breakSeal(ms[i].Storage)
 			s.Unlock()
@@ -138,7 +138,7 @@ func (s *seals) breakDropped() {
 	defer s.Unlock()
 	tables := s.tables.Load()
 	for id := range s.logs {
-		if id <= tables.highest && tables.kinds.get(id) == nil {
+		if id <= tables.highest && tables.get(id) == nil {
 			s.breakSeal(id)
 		}
 	}
@@ -159,7 +159,7 @@ func (s *seals) unsealed() (tables []*table) {
 	if s.off || s.failed.Load() != nil {
 		return nil
 	}
-	for _, t := range s.tables.Load().kinds.all {
+	for _, t := range s.tables.Load().all {
 		if c := t.changed.Load(); c != nil && !c.Sealed.Load() && t.memory == nil {
 			tables = append(tables, t)
 		}

@@ -147,7 +147,7 @@ func TestASealGoesWithItsTable(t *testing.T) {
 	check(t, e.Close())
 	e = openTest(t, fs)
 	check(t, e.SetTables(map[row.StorageID]TableKind{}, 10))
-	check(t, errors.Join(e.dropper.dropAbsent(), e.Close()))
+	check(t, errors.Join(e.Dropper.dropAbsent(), e.Close()))
 	if isKnown(afterPowerLoss(t, fs), version) {
 		t.Error("the seal is still there")
 	}

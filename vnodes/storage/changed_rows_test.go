@@ -58,7 +58,7 @@ func noteRows(e *Engine, id row.StorageID, key string, from, to int) {
 func TestAReplacedRangeIsUnknownAndThenChanged(t *testing.T) {
 	file, e := oneFile(t)
 	version, wrapping := versionNow(e), vnodes.Range{Start: 20, End: 10}
-	end := e.seals.beginReplacing(e.tables.Load().kinds.get(testTable), wrapping)
+	end := e.seals.beginReplacing(e.table(testTable), wrapping)
 	_, _, beside := e.Changed(testTable, version, rowkey.OfTokens(vnodes.Range{Start: 10, End: 20}))
 	if !beside || isKnown(e, version) {
 		t.Error("only the range must be unknown")
@@ -144,7 +144,7 @@ func TestAPinnedReadWaitsUntilItsWritesAreNoted(t *testing.T) {
 		for _, spec := range []storeapi.ReadSpec{partition(testTable, "a"), {Storage: testTable, Range: allTokens}} {
 			e := openTest(t, disk.Crashable(), func(o *Options) { o.Sync = mode })
 			version, written, seen := versionNow(e), make(chan error, 1), make(chan int, 1)
-			memory := e.tables.Load().kinds.get(memoryTable).memory
+			memory := e.table(memoryTable).memory
 			memory.mu.Lock()
 			go func() {
 				written <- applyErr(e, insert(testTable, "a", "c", 1, "v"), insert(memoryTable, "a", "c", 1, "v"))

@@ -59,11 +59,11 @@ func TestCheckpointKnowsWhatItLacks(t *testing.T) {
 	fs, tables := disk.Crashable(), []row.StorageID{testTable}
 	e := layered(t, fs)
 	defer func() { check(t, e.Close()) }()
-	before, cut := must(e.FlushForCheckpoint(t.Context())), Span{testTable, 1, 2}
+	before, cut := must(e.Integrity.FlushForCheckpoint(t.Context())), Span{testTable, 1, 2}
 	check(t, e.Integrity.CutOutDamage(t.Context(), []Damage{{Spans: []Span{cut}}}))
-	during := must(e.FlushForCheckpoint(t.Context()))
-	check(t, e.Integrity.Regained(e.Integrity.Loss(), cut))
-	got := slices.Concat(before.Lost(tables), during.Lost(tables), must(e.FlushForCheckpoint(t.Context())).Lost(tables))
+	during := must(e.Integrity.FlushForCheckpoint(t.Context()))
+	check(t, e.Integrity.Regained(e.Loss(), cut))
+	got := slices.Concat(before.Lost(tables), during.Lost(tables), must(e.Integrity.FlushForCheckpoint(t.Context())).Lost(tables))
 	if !slices.Equal(got, []Span{cut, cut}) {
 		t.Errorf("lost: %v", got)
 	}

@@ -40,7 +40,7 @@ func withTenfoldStore(t *testing.T, rowBytes, rowsEach int, shrink int64, test f
 		})
 		// A store of 5 GiB has about an eighth above its last level. Levels that are to scale would take long to fill.
 		old := s.rows - s.rows/8
-		if s.load(0, old); !s.blobs.selection.has(testTable) {
+		if s.load(0, old); !s.sets.selects(testTable) {
 			lower, upper := keys.TableSpan(testTable)
 			check(t, s.db.Compact(t.Context(), lower, upper, false))
 		}
@@ -110,7 +110,7 @@ func TestTenfoldDataOfTinyRows(t *testing.T) {
 func TestTenfoldDataLargeRowsFollowTheWorkload(t *testing.T) {
 	withTenfoldStore(t, 1000, 1, 16, func(s *tenfoldStore) {
 		s.t.Logf("reads in blob files: %.2f", s.reads(1))
-		if time.Sleep(reclaimPause); s.depth() == 0 || s.blobs.rewriter.rewritten.Load() > 0 {
+		if time.Sleep(reclaimPause); s.depth() == 0 || s.Blobs.rewriter.rewritten.Load() > 0 {
 			s.t.Fatal("a few reads took the rows out of their blob files")
 		}
 		before := writtenBytes(s.db.Metrics())
@@ -121,7 +121,7 @@ func TestTenfoldDataLargeRowsFollowTheWorkload(t *testing.T) {
 		s.wantAtMost("reads", s.reads(1), 1.2)
 		s.addHeader()
 		s.wantAtMost("reads with headers", s.reads(1), 1.2)
-		if s.load(s.rows, s.rows*3/2); !s.blobs.selection.has(testTable) {
+		if s.load(s.rows, s.rows*3/2); !s.sets.selects(testTable) {
 			s.t.Error("a bulk load got no blob files")
 		}
 	})

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
+	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 )
 
 // collapseRead is hit between the read and the write of a collapse; an error gives the collapse up.
@@ -21,12 +24,9 @@ const (
 	smallCollapsers = 8
 )
 
-// errWatchInvalid says that a key has to be read again.
-var errWatchInvalid = errors.New("storage: the key was purged or replaced while it was read")
-
 // collapser is the part that collapses hot rows, behind the writes.
 type collapser struct {
-	part
+	*engineCore
 	small, large chan hotKey
 }
 
@@ -158,4 +158,45 @@ func (e *engineCore) putCollapsed(watch *keyWatch, slot uint16, b *pebble.Batch)
 	e.doubt.begin(slots, nil)
 	defer e.doubt.end(slots)
 	return e.verdict(e.db.Apply(b, pebble.NoSync))
+}
+
+// touch collapses the first key of a span, so that Pebble compacts the key's file.
+func (e *Store) touch(span pebble.KeyRange) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
+	if err != nil {
+		return err
+	}
+	if it.First() {
+		if t := e.table(keys.TableOf(it.Key())); t != nil &&
+			t.series != nil && seriesstore.AreaOf(it.Key()) != seriesstore.AreaHeaders {
+			return errors.Join(e.series.TouchChunk(t.series, it.Key()), it.Close())
+		} else if t != nil {
+			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.
+			e.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
+		}
+	}
+	return errors.Join(it.Error(), it.Close())
+}
+
+// writeAgain collapses a key of an ordinary table.
+func (e *engineCore) writeAgain(key []byte) error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.leave()
+	token, _, _ := keys.Parse(nil, key)
+	e.collapse(&hotKey{hash: xxhash.Sum64(key), slot: doubtSlot(keys.TableOf(key), token), key: key})
+	return e.verdict(nil)
+}
+
+// hotKey is a key whose chain has to be shortened, or whose size is to be looked at.
+type hotKey struct {
+	hash uint64
+	slot uint16 // the partition's, in inDoubt
+	step hotStep
+	key  []byte
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
@@ -21,33 +20,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 )
 
-// codecs are those of the kinds that have one of their own. Files of the other tables have their level's.
-var codecs = map[TableKind]*block.CompressionProfile{
-	Uncompressed: block.NoCompression, InBlobFiles: block.NoCompression, Snappy: block.SnappyCompression, Zstd: block.ZstdCompression,
-}
-
-// minSavedPercent is what compression must save of a block, or the block is stored as it is. Reading a compressed block
-// costs half as much again, whatever it saved.
-const minSavedPercent = 20
-
-// defaultCompression is Pebble's balanced choice of codecs for each level, for blocks that are worth it.
-var defaultCompression = func() pebble.DBCompressionSettings {
-	settings := pebble.DBCompressionBalanced
-	for i, shared := range settings.Levels {
-		profile := *shared
-		profile.MinReductionPercent = minSavedPercent
-		settings.Levels[i] = &profile
-	}
-	return settings
-}()
-
-// sparingCompression is for blocks that most reads need, and that are a small part of their table.
-var sparingCompression = func() *block.CompressionProfile {
-	profile := *block.FastestCompression
-	profile.MinReductionPercent = 50
-	return &profile
-}()
-
 // recompressFiles are written anew at a time: so much room is needed beside them.
 var recompressFiles = sizes.Vary("storage.recompressFiles", 8, 1)
 
@@ -57,56 +29,20 @@ var recompressFiles = sizes.Vary("storage.recompressFiles", 8, 1)
 // first answer leaves the codec under the goroutine's name for the second, until the flush or compaction ends. Each block names its codec: if Pebble
 // ever asks otherwise, files have another size, and TestCompressionByTable fails; nothing is lost.
 type compression struct {
-	part
-	series *seriesTables
-	blobs  *blobs
+	*Store
+	blobs *blobs
 
 	writing sync.Map      // direct.Job -> *block.CompressionProfile; nil: that of the level
 	look    chan struct{} // asks recompressTables to look, capacity 1
 	altered sync.Map      // row.StorageID of tables whose files may have another codec
 }
 
-// spanToucher writes a key of a span again, so that Pebble compacts the key's file.
-type spanToucher func(pebble.KeyRange) error
-
-func (c *compression) init(core *engineCore, series *seriesTables, bs *blobs) {
-	c.engineCore, c.series, c.blobs, c.look = core, series, bs, make(chan struct{}, 1)
+func (c *compression) init(s *Store, bs *blobs) {
+	c.Store, c.blobs, c.look = s, bs, make(chan struct{}, 1)
 }
 
 func (c *compression) start() {
 	c.jobs.Start(background.Job{Name: "recompression", Wake: c.look, Step: c.recompressTables})
-}
-
-// setCodecs gives the tables of a change, and their indexes, the codecs of their kinds. former is the indexes that they had.
-func (s *tableSet) setCodecs(old *tableSet, change *TableChange, former []*index) {
-	s.codecs = cloneOrMake(old.codecs)
-	stale := slices.AppendSeq(slices.Clone(change.Dropped), maps.Keys(change.Tables))
-	for _, x := range former {
-		stale = append(stale, x.ID)
-	}
-	slices.Sort(stale)
-	for _, id := range stale {
-		delete(s.codecs, id)
-	}
-	s.coded = slices.DeleteFunc(slices.Clone(old.coded), func(id row.StorageID) bool {
-		_, found := slices.BinarySearch(stale, id)
-		return found
-	})
-	for id, kind := range change.Tables {
-		codec := codecs[kind]
-		if codec != nil {
-			s.codecs[id] = codec
-		}
-		if codec != nil || s.kinds.get(id).series != nil {
-			s.coded = append(s.coded, id)
-		}
-	}
-	for _, x := range change.Indexes {
-		if codec := s.codecs[x.Table]; codec != nil && s.indexes[x.ID] != nil {
-			s.codecs[x.ID], s.coded = codec, append(s.coded, x.ID)
-		}
-	}
-	slices.Sort(s.coded)
 }
 
 // span begins files at a key, and gives the key at which they have to end; nil: none. Tables with their level's codec share files.
@@ -114,7 +50,7 @@ func (c *compression) span(s *tableSet, start []byte) (end []byte) {
 	var padded [keys.StorageBytes]byte // Pebble shortens keys that it splits at
 	copy(padded[:], start)
 	id := keys.TableOf(padded[:])
-	if t := s.kinds.get(id); t != nil && t.series != nil && len(start) >= keys.StorageBytes {
+	if t := s.get(id); t != nil && t.series != nil && len(start) >= keys.StorageBytes {
 		return c.seriesSpan(s, id, start)
 	}
 	if lower, upper := keys.TableSpan(id); s.codecs[id] != nil && bytes.Compare(start, lower) >= 0 {
@@ -166,6 +102,7 @@ func (c *compression) follow(old, next *tableSet, changed map[row.StorageID]Tabl
 			c.altered.Store(id, nil)
 		}
 	}
+	background.Signal(c.look)
 }
 
 // recompressTables has the files of altered tables written anew. It runs whenever ChangeTables asks.
@@ -184,7 +121,7 @@ func (c *compression) recompressTables(ctx context.Context, _ *background.Run) (
 
 // recompress goes through a table and its indexes once. The entries of a vector index don't compress.
 func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
-	t := c.tables.Load().kinds.get(id)
+	t := c.table(id)
 	if t == nil {
 		return nil
 	}
@@ -198,7 +135,7 @@ func (c *compression) recompress(ctx context.Context, id row.StorageID) error {
 }
 
 // rewriteStale rewrites the files of staleFiles. Pebble compacts no file that nothing lies above, so each is touched.
-func (c *compression) rewriteStale(ctx context.Context, id row.StorageID, touch spanToucher) error {
+func (c *compression) rewriteStale(ctx context.Context, id row.StorageID, touch func(pebble.KeyRange) error) error {
 	stale, err := c.staleFiles(id)
 	if err != nil {
 		return err
@@ -216,7 +153,7 @@ func (c *compression) rewriteStale(ctx context.Context, id row.StorageID, touch 
 				end = span.End
 			}
 		}
-		done := c.blobs.rewriter.want(pebble.KeyRange{Start: some[0].Start, End: end})
+		done := c.blobs.want(pebble.KeyRange{Start: some[0].Start, End: end})
 		err := c.compactSpan(ctx, some[0].Start, end)
 		if done(); err != nil {
 			return err
@@ -280,26 +217,4 @@ func (c *compression) touchEntries(x *index, span pebble.KeyRange) error {
 		return err
 	}
 	return c.verdict(c.db.Delete(key, pebble.NoSync))
-}
-
-// touch collapses the first key of a span.
-func (c *compression) touch(span pebble.KeyRange) error {
-	if err := c.enter(); err != nil {
-		return err
-	}
-	defer c.leave()
-	it, err := lend.Iter(c.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End}))
-	if err != nil {
-		return err
-	}
-	if it.First() {
-		if t := c.tables.Load().kinds.get(keys.TableOf(it.Key())); t != nil &&
-			t.series != nil && seriesstore.AreaOf(it.Key()) != seriesstore.AreaHeaders {
-			return errors.Join(c.series.TouchChunk(t.series, it.Key()), it.Close())
-		} else if t != nil {
-			_, _ = it.ValueAndErr() // A collapse only logs a failure, which it.Error then has.
-			c.collapse(&hotKey{hash: xxhash.Sum64(it.Key()), slot: doubtSlot(t.id, t.tokenIn(it.Key())), key: it.Key()})
-		}
-	}
-	return errors.Join(it.Error(), it.Close())
 }

@@ -53,11 +53,11 @@ func TestCompressionByTable(t *testing.T) {
 			t.Errorf("the sizes don't follow the codecs")
 		}
 		for id := row.StorageID(1); id <= 5; id++ {
-			if stale := must(e.compression.staleFiles(id)); len(stale) > 0 {
+			if stale := must(e.Compression.staleFiles(id)); len(stale) > 0 {
 				t.Errorf("table %d has %d files of another codec", id, len(stale))
 			}
 		}
-		e.compression.writing.Range(func(name, _ any) bool {
+		e.Compression.writing.Range(func(name, _ any) bool {
 			t.Errorf("the codec of %v is kept behind its flush", name)
 			return true
 		})
@@ -184,7 +184,7 @@ func TestAlteredCompressionRewritesTheFiles(t *testing.T) {
 			check(t, e.SetTables(map[row.StorageID]TableKind{testTable: kind, 9: OnDisk}, 10))
 			synctest.Wait()
 			sizes[kind] = must(e.Size(testTable, everything))
-			if stale := must(e.compression.staleFiles(testTable)); len(stale) > 0 || !slices.Equal(readAll(t, e, spec), rows) || must(e.Size(9, everything)) > 2.5e6 {
+			if stale := must(e.Compression.staleFiles(testTable)); len(stale) > 0 || !slices.Equal(readAll(t, e, spec), rows) || must(e.Size(9, everything)) > 2.5e6 {
 				t.Fatalf("kind %d: %d files have another codec, or the rows or the other table changed", kind, len(stale))
 			}
 		}

@@ -33,7 +33,7 @@ type cursor interface {
 // pebbleCursor is a cursor over a table on disk.
 type pebbleCursor struct {
 	it    lend.Iterator
-	blobs *blobs          // reads the rows in blob files; nil: Pebble does
+	blobs *engineCore     // reads the rows in blob files; nil: Pebble does
 	blob  *direct.Fetcher // nil until there is such a row
 	keeps bool            // the blocks of blob files that it passes are worth caching
 	err   error           // of the first move that failed
@@ -86,7 +86,7 @@ func (c *pebbleCursor) value() ([]byte, error) {
 	if c.blob == nil {
 		c.blob = c.blobs.direct.NewFetcher(!c.keeps)
 	}
-	return c.blobs.read(c.blob, v)
+	return c.blobs.readBlob(c.blob, v)
 }
 
 func (c *pebbleCursor) close() error {
@@ -163,4 +163,13 @@ func (c *getCursor) close() error {
 	}
 	*c = getCursor{from: c.from}
 	return err
+}
+
+// openCursor returns a cursor over some keys of a table that is no series table, or over the headers of one.
+func (e *engineCore) openCursor(t *table, lower, upper []byte, keeps bool) (cursor, error) {
+	if t.memory != nil {
+		return newMemCursor(t.memory, lower, upper, false), nil
+	}
+	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+	return &pebbleCursor{it: it, blobs: e, keeps: keeps}, err
 }

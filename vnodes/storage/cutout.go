@@ -45,7 +45,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 		}
 		spans = append(spans, d.Spans...)
 	}
-	defer in.suspects.isolate(damage)()
+	defer in.isolate(damage)()
 	if len(spans) > 0 {
 		if err := in.cutOut(ctx, damage, spans); err != nil {
 			return fmt.Errorf("storage: remove damaged data: %w", err)
@@ -54,7 +54,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 	ctx, stop := in.suspects.untilStarved(ctx)
 	defer stop()
 	if in.offline && slices.ContainsFunc(damage, hasManyTokens) { // before any other compaction: see deleteTokens
-		if err := in.blobs.renewReferrers(ctx, damage); err != nil {
+		if err := in.renewReferrers(ctx, damage); err != nil {
 			return in.verdict(err)
 		}
 	}
@@ -65,7 +65,7 @@ func (in *Integrity) CutOutDamage(ctx context.Context, damage []Damage) error {
 		}
 	}
 	if err == nil {
-		err = in.blobs.abandon(ctx, damage)
+		err = in.abandon(ctx, damage)
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -108,12 +108,12 @@ func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) 
 		}
 	}
 	for _, s := range spans {
-		if t := in.tables.Load().kinds.get(s.Storage); t != nil {
+		if t := in.table(s.Storage); t != nil {
 			defer in.seals.beginReplacing(t, s.Range())()
 		}
 	}
 	// This flush leaves little to the one that writers have to wait for.
-	if err := errors.Join(cutStep.Hit(), in.store.Flush(ctx)); err != nil {
+	if err := errors.Join(cutStep.Hit(), in.Flush(ctx)); err != nil {
 		return err
 	}
 	unseen, err := in.excise(ctx, damage, spans)
@@ -126,23 +126,18 @@ func (in *Integrity) cutOut(ctx context.Context, damage []Damage, spans []Span) 
 // excise is the second step of CutOutDamage. If Pebble 2.1.7 can't read the block at which it splits a file, it silently
 // drops that side of the file. unseen is the spans of such files, which were damaged after they were verified.
 func (in *Integrity) excise(ctx context.Context, damage []Damage, spans []Span) (unseen []Span, err error) {
-	in.doubt.beginAll()
-	defer in.doubt.endAll()
-	defer in.flushing.hurry()()
-	defer in.hot.lockAll()()
-	in.hot.rewrites++
-	defer in.headers.forgetAll()
+	defer in.lockForFiles()()
 	if err := in.keepForSalvage(ctx, damage, spans); err != nil {
 		return nil, err
 	}
 	excised := damage
 	if in.offline {
-		if excised, err = in.blobs.deleteTokens(damage); err != nil {
+		if excised, err = in.deleteTokens(damage); err != nil {
 			return nil, err
 		}
 	}
 	fences, err := in.beginSparingCuts(damage)
-	if err := errors.Join(err, cutStep.Hit(), in.series.cutOtherAreas(damage), in.store.Flush(ctx)); err != nil {
+	if err := errors.Join(err, cutStep.Hit(), in.cutOtherAreas(damage), in.Flush(ctx)); err != nil {
 		return nil, err
 	}
 	cuts := append(fences, cutsOf(excised)...)
@@ -176,8 +171,8 @@ func (in *Integrity) beginSparingCuts(damage []Damage) (fences []pebble.KeyRange
 }
 
 // splitBy returns the SSTables in which one of some cuts begins or ends.
-func (e *engineCore) splitBy(cuts []pebble.KeyRange) ([]pebble.SSTableInfo, error) {
-	files, err := e.files()
+func (in *Integrity) splitBy(cuts []pebble.KeyRange) ([]pebble.SSTableInfo, error) {
+	files, err := in.files()
 	return slices.DeleteFunc(files, func(f pebble.SSTableInfo) bool {
 		splits := func(key []byte) bool {
 			return bytes.Compare(f.Smallest.UserKey, key) < 0 && bytes.Compare(key, f.Largest.UserKey) <= 0
@@ -216,12 +211,12 @@ const renewPoll = 100 * time.Millisecond
 
 // renew has a file rewritten. Pebble compacts no file without a newer key above it, so the file's first key is written
 // again as it is. REQUIRES: the file has no system entries, or nobody writes any.
-func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
-	if e.isRewritten(f) {
+func (in *Integrity) renew(ctx context.Context, f *pebble.SSTableInfo) error {
+	if in.isRewritten(f) {
 		return nil
 	}
 	first := firstKey(f)
-	if err := e.writeUnchanged(first); err != nil {
+	if err := in.writeUnchanged(first); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -230,7 +225,7 @@ func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 	compacted := make(chan struct{})
 	go func() {
 		defer close(compacted)
-		err = e.compactSpan(ctx, first.Start, first.End)
+		err = in.compactSpan(ctx, first.Start, first.End)
 	}()
 	for {
 		select {
@@ -238,7 +233,7 @@ func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 			return err
 		case <-time.After(renewPoll):
 		}
-		if e.isRewritten(f) { // Pebble would go on to the last level, behind all of its own compactions.
+		if in.isRewritten(f) { // Pebble would go on to the last level, behind all of its own compactions.
 			cancel()
 			<-compacted
 			return nil
@@ -247,8 +242,8 @@ func (e *engineCore) renew(ctx context.Context, f *pebble.SSTableInfo) error {
 }
 
 // isRewritten reports whether it is certain that none of an SSTable's keys are read from its file any more.
-func (e *engineCore) isRewritten(f *pebble.SSTableInfo) bool {
-	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(f.Smallest.UserKey, append(bytes.Clone(f.Largest.UserKey), 0)))
+func (in *Integrity) isRewritten(f *pebble.SSTableInfo) bool {
+	levels, err := in.db.SSTables(pebble.WithKeyRangeFilter(f.Smallest.UserKey, append(bytes.Clone(f.Largest.UserKey), 0)))
 	return err == nil && !slices.Contains(numbersOf(slices.Concat(levels...)), uint64(f.BackingSSTNum))
 }
 
@@ -258,26 +253,26 @@ func firstKey(f *pebble.SSTableInfo) pebble.KeyRange {
 }
 
 // writeUnchanged writes the only key of a range again, or its deletion. It reads no Bloom filter, which may be damaged.
-func (e *engineCore) writeUnchanged(only pebble.KeyRange) error {
-	e.doubt.beginAll()
-	defer e.doubt.endAll()
-	defer e.hot.lockAll()()
-	if s := e.tables.Load().kinds.get(keys.TableOf(only.Start)); s != nil && s.series != nil {
+func (in *Integrity) writeUnchanged(only pebble.KeyRange) error {
+	in.doubt.beginAll()
+	defer in.doubt.endAll()
+	defer in.hot.lockAll()()
+	if s := in.table(keys.TableOf(only.Start)); s != nil && s.series != nil {
 		s.series.Lock()
 		defer s.series.Unlock()
 	}
-	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
+	it, err := lend.Iter(in.db.NewIter(&pebble.IterOptions{LowerBound: only.Start, UpperBound: only.End}))
 	if err != nil {
 		return err
 	}
-	b := e.db.NewBatch()
+	b := in.db.NewBatch()
 	if it.First() {
 		_ = b.Set(only.Start, it.Value(), nil) // fails only for indexed batches
 	} else {
 		_ = b.Delete(only.Start, nil)
 	}
 	if err = it.Close(); err == nil {
-		err = e.db.Apply(b, pebble.NoSync)
+		err = in.db.Apply(b, pebble.NoSync)
 	}
 	return errors.Join(err, b.Close())
 }
@@ -292,4 +287,31 @@ func standIn(fs vfs.FS, path string) error {
 		return err
 	}
 	return f.Close()
+}
+
+// isolate has flushes and compactions end their files at the bounds of damaged SSTables. Otherwise the key that renew
+// writes would share a file with distant writes, and all that lies between them would be rewritten. Calls must not overlap.
+func (in *Integrity) isolate(damage []Damage) (stop func()) {
+	var bounds [][]byte
+	for _, d := range damage {
+		if d.table != nil {
+			last := d.table.Largest.UserKey
+			bounds = append(bounds, d.table.Smallest.UserKey, keys.ImmediateSuccessor(nil, last[:keys.Split(last)]))
+		}
+	}
+	slices.SortFunc(bounds, bytes.Compare)
+	in.bounds.Store(&bounds)
+	return func() { in.bounds.Store(nil) }
+}
+
+// span returns where files that begin at start have to end, which is no later than end. A nil end is no bound.
+func (in *Integrity) span(start, end []byte) []byte {
+	if bounds := in.bounds.Load(); bounds != nil {
+		for _, bound := range *bounds {
+			if bytes.Compare(start, bound) < 0 {
+				return earlierEnd(end, bound)
+			}
+		}
+	}
+	return end
 }

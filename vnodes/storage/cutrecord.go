@@ -43,11 +43,11 @@ func (in *Integrity) saveCut(c *cutRecord) error {
 	if err != nil {
 		return err
 	}
-	return in.store.PutSystem(storeapi.Pair{Key: cutPrefix + c.name, Value: value})
+	return in.PutSystem(storeapi.Pair{Key: cutPrefix + c.name, Value: value})
 }
 
 func (in *Integrity) cuts() (cuts []*cutRecord, err error) {
-	scan := in.store.ScanSystem(cutPrefix, func(key string, value []byte) bool {
+	scan := in.ScanSystem(cutPrefix, func(key string, value []byte) bool {
 		c := &cutRecord{}
 		err = msgpack.Unmarshal(value, c)
 		c.name, cuts = strings.TrimPrefix(key, cutPrefix), append(cuts, c)
@@ -110,10 +110,10 @@ func (in *Integrity) keepForSalvage(ctx context.Context, damage []Damage, spans 
 		}
 		c.Removed = append(c.Removed, d.Spans...)
 	}
-	if err := errors.Join(err, disk.MakeDir(in.fs.FS, in.salvageDir), in.store.Flush(ctx)); err != nil {
+	if err := errors.Join(err, disk.MakeDir(in.fs.FS, in.salvageDir), in.Flush(ctx)); err != nil {
 		return err
 	}
-	if err = in.store.checkpoint(in.checkpointOf(c), spans); err == nil {
+	if err = in.checkpoint(in.checkpointOf(c), spans); err == nil {
 		return in.saveCut(c)
 	}
 	manifest, _ := in.fs.witness.Manifest() // a checkpoint needs the manifest, and every file of the spans
@@ -153,5 +153,5 @@ func (in *Integrity) forgetCut(c *cutRecord) error {
 	if err := in.fs.RemoveAll(in.checkpointOf(c)); err != nil {
 		return err
 	}
-	return in.store.PutSystem(storeapi.Pair{Key: cutPrefix + c.name})
+	return in.PutSystem(storeapi.Pair{Key: cutPrefix + c.name})
 }

@@ -219,7 +219,7 @@ func TestAScanReportsTheStaleEntriesThatCausedIt(t *testing.T) {
 	q.write("live", 0, maxRangeEntries, 1)
 	spec := storeapi.ReadSpec{Storage: testTable, Range: everything, Match: &storeapi.Match{Index: 20}, Between: &storeapi.Between{}, WorkLimit: 100}
 	for _, want := range []int{0, 100} {
-		_, found, err := q.e.readWhole(t.Context(), q.e.db, q.e.tables.Load().kinds.get(testTable), &spec, nil)
+		_, found, err := q.e.readWhole(t.Context(), q.e.db, q.e.table(testTable), &spec, nil)
 		if check(t, err); found.walks || len(found.stale) != want {
 			t.Errorf("%d stale entries, want %d; by the index: %v", len(found.stale), want, found.walks)
 		}
@@ -298,7 +298,7 @@ func TestDeadRunsHideNoLiveRow(t *testing.T) {
 		"rows that arrive as files do": func(q *jobQueue) []byte {
 			var w write
 			check(q.t, q.e.prepare(&w, []row.Mutation{q.job("live", 300, 3)}))
-			end := q.e.seals.beginReplacing(w.tables.kinds.get(testTable), everything)
+			end := q.e.seals.beginReplacing(w.tables.get(testTable), everything)
 			q.warm()
 			check(q.t, w.batch.Commit(nil))
 			end()

@@ -212,7 +212,7 @@ func (s *skipper) publish() {
 	if s.learnt.Len() == 0 {
 		return
 	}
-	if s.cur.err == nil && s.view.glance.sawAll(&s.view.core.doubt) {
+	if s.cur.err == nil && s.view.glance.sawAll() {
 		s.view.Runs.Learn(s.level, &s.learnt, s.view.Seen)
 	}
 	s.learnt = deadrun.List{}

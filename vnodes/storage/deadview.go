@@ -35,7 +35,7 @@ func (e *engineCore) viewDead(from source, id row.StorageID) deadView {
 		return v
 	}
 	runs.NoteUse(e.counts.reads.Load())
-	v.glance = e.doubt.glance(&e.doubt.all)
+	v.glance = e.doubt.glanceAll()
 	switch from := from.(type) {
 	case *pebble.DB:
 		v.Moment = runs.Moment()
@@ -60,5 +60,5 @@ func (v *deadView) end(cur *pebbleCursor, live int, couldSkip bool) {
 
 // inDoubt reports whether a partition may have a write that is not durable.
 func (v *deadView) inDoubt(token vnodes.Token) bool {
-	return v.core.doubt.slots[doubtSlot(v.id, token)].word.Load()&doubtMask != 0
+	return v.core.doubt.has(doubtSlot(v.id, token))
 }

@@ -132,7 +132,7 @@ func (in *Integrity) alsoWithheld(m row.Mutation) (_ row.Mutation, err error) {
 		withheld[string(r.Clustering)] = false
 	}
 	prefix := keys.AppendPrefix([]byte(withheldPrefix), m.Storage, m.Token, m.Key)
-	scan := in.store.ScanSystemRange(string(prefix), string(keys.AppendPrefixEnd(nil, prefix)), func(_ string, value []byte) bool {
+	scan := in.ScanSystemRange(string(prefix), string(keys.AppendPrefixEnd(nil, prefix)), func(_ string, value []byte) bool {
 		var own row.Mutation
 		own, _, err = row.DecodeMutation(value)
 		header = header || len(own.Header) > 0
@@ -165,7 +165,7 @@ func (in *Integrity) withhold(ms []row.Mutation) error {
 			name := append(keys.AppendPrefix(nil, m.Storage, m.Token, m.Key), hash[:]...)
 			pairs[i] = storeapi.Pair{Key: withheldPrefix + string(name), Value: value}
 		}
-		in.store.ApplySystem(pairs, func(err error) { done <- err })
+		in.ApplySystem(pairs, func(err error) { done <- err })
 		if err := <-done; err != nil {
 			return err
 		}
@@ -185,7 +185,7 @@ func withheldBounds(id row.StorageID, r vnodes.Range) (start, end string) {
 func (in *Integrity) Withheld(id row.StorageID, r vnodes.Range, from string) (ms []row.Mutation, next string, err error) {
 	start, end := withheldBounds(id, r)
 	size := 0
-	scan := in.store.ScanSystemRange(min(max(start, from), end), end, func(name string, value []byte) bool {
+	scan := in.ScanSystemRange(min(max(start, from), end), end, func(name string, value []byte) bool {
 		if size += len(value); size > storeapi.DefaultByteLimit && len(ms) > 0 {
 			next = name
 			return false
@@ -206,7 +206,7 @@ func (in *Integrity) DropWithheld(id row.StorageID, r vnodes.Range) error {
 	defer in.leave()
 	start, end := withheldBounds(id, r)
 	found := false
-	err := in.store.ScanSystemRange(start, end, func(string, []byte) bool {
+	err := in.ScanSystemRange(start, end, func(string, []byte) bool {
 		found = true
 		return false
 	})

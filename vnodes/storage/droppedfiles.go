@@ -36,7 +36,7 @@ func (d *dropper) compactDropped(ctx context.Context, _ *background.Run) error {
 		return err
 	}
 	files := idFilesOf(levels)
-	for _, span := range d.tables.Load().droppedSpans(files) {
+	for _, span := range droppedSpans(d.tables.Load(), files) {
 		if span.bytesOf(files) > span.files*baseFileBytes || d.space.full.Load() {
 			continue
 		}
@@ -79,12 +79,12 @@ func (s droppedSpan) bytesOf(files []idFile) (bytes int64) {
 }
 
 // droppedSpans finds the files of dropped tables, and joins those that overlap the same file below L0.
-func (s *tableSet) droppedSpans(files []idFile) (spans []droppedSpan) {
+func droppedSpans(s *tableSet, files []idFile) (spans []droppedSpan) {
 	var reach row.StorageID  // the highest id of the files below L0 so far
 	var shared row.StorageID // the same, of those that begin before the newest span ends
 	for _, f := range files {
 		n := len(spans) - 1
-		if f.level < lastLevel && s.allDropped(f.first, f.last) {
+		if f.level < lastLevel && allDropped(s, f.first, f.last) {
 			if n >= 0 && f.first <= max(shared, spans[n].last) {
 				spans[n].last = max(spans[n].last, f.last)
 				spans[n].files++
@@ -103,12 +103,12 @@ func (s *tableSet) droppedSpans(files []idFile) (spans []droppedSpan) {
 }
 
 // allDropped reports whether each storage id from first to last was given out, and is no longer in use.
-func (s *tableSet) allDropped(first, last row.StorageID) bool {
+func allDropped(s *tableSet, first, last row.StorageID) bool {
 	if first == 0 || last > s.highest { // 0 is the prefix of system entries
 		return false
 	}
 	for id := first; id <= last; id++ {
-		if s.kinds.get(id) != nil || s.indexes[id] != nil {
+		if s.get(id) != nil || s.indexes[id] != nil {
 			return false
 		}
 	}

@@ -214,7 +214,7 @@ func TestDropWaitsForWriters(t *testing.T) {
 		}
 		check(t, e.SetTables(nil, id))
 		wg.Wait()
-		check(t, e.dropper.dropAbsent()) // what the background does; writers that come later are refused
+		check(t, e.Dropper.dropAbsent()) // what the background does; writers that come later are refused
 		if n := stored(t, e, id); n != 0 {
 			t.Fatalf("round %d: %d keys are left", round, n)
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
-	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storage/wal"
 	"github.com/nodedb/nodedb/vnodes/storage/witness"
@@ -51,40 +50,6 @@ type entryCopy struct {
 	records  *record.Writer
 	sequence int64
 	limit    int64 // the size at which the file is begun again
-}
-
-// CopyEntries keeps a second copy of the system entries with some prefixes, from which Rescue restores them. Each change
-// of them then costs a further sync, also in later processes. Only PutSystem may write them.
-//
-// REQUIRES: no release before 0.8.0 will write to the store again. It would not maintain the copy.
-func (in *Integrity) CopyEntries(prefixes ...string) error {
-	if err := in.enter(); err != nil {
-		return err
-	}
-	defer in.leave()
-	ranges := []pebble.KeyRange{entriesWith(keys.SpaceEngine, seriesstore.DefinitionPrefix)}
-	for _, prefix := range append([]string{cutPrefix, lostPrefix, recheckPrefix}, prefixes...) {
-		ranges = append(ranges, entriesWith(keys.SpaceSystem, prefix))
-	}
-	c := &in.copied
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	same := func(a, b pebble.KeyRange) bool { return bytes.Equal(a.Start, b.Start) }
-	if was := c.ranges.Load(); was != nil && slices.EqualFunc(*was, ranges, same) {
-		return nil
-	}
-	return c.begin(ranges)
-}
-
-// entriesWith returns the keys of the entries with a prefix.
-func entriesWith(space byte, prefix string) pebble.KeyRange {
-	start := keys.AppendSystem(nil, space, prefix)
-	end := bytes.Clone(start)
-	for end[len(end)-1] == 0xFF {
-		end = end[:len(end)-1]
-	}
-	end[len(end)-1]++
-	return pebble.KeyRange{Start: start, End: end}
 }
 
 func (c *entryCopy) path() string { return c.core.fs.PathJoin(c.core.dir, entryCopyFile) }
@@ -253,4 +218,15 @@ func (c *entryCopy) close() error {
 		return nil
 	}
 	return c.file.Close()
+}
+
+// keep makes the copy one of some keys.
+func (c *entryCopy) keep(ranges []pebble.KeyRange) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	same := func(a, b pebble.KeyRange) bool { return bytes.Equal(a.Start, b.Start) }
+	if was := c.ranges.Load(); was != nil && slices.EqualFunc(*was, ranges, same) {
+		return nil
+	}
+	return c.begin(ranges)
 }

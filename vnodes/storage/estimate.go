@@ -1,16 +1,11 @@
 package storage
 
 import (
-	"context"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storage/lend"
-	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // What Estimate looks at of a range: its first partitions, and of each of them the first bytes.
@@ -46,21 +41,9 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (parti
 // estimate is Estimate of a range that doesn't wrap, with the bytes of all its partitions.
 func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, size int64, err error) {
 	lower, upper := keys.AppendRangeBounds(nil, nil, t.id, r)
-	var cur cursor
-	if t.memory != nil {
-		cur = newMemCursor(t.memory, lower, upper, false)
-	} else if t.series != nil {
-		c := new(seriesCursor)
-		if err := c.open(context.Background(), e.db, t, &storeapi.ReadSpec{}, upper); err != nil {
-			return 0, 0, err
-		}
-		cur = c
-	} else {
-		it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
-		if err != nil {
-			return 0, 0, err
-		}
-		cur = &pebbleCursor{it: it, blobs: &e.blobs}
+	cur, err := e.openRowCursor(t, lower, upper)
+	if err != nil {
+		return 0, 0, err
 	}
 	s := sample{cur: cur}
 	err = s.take(lower)

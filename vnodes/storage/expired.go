@@ -1,12 +1,16 @@
 package storage
 
-import "github.com/nodedb/nodedb/vnodes/row"
+import (
+	"slices"
+
+	"github.com/nodedb/nodedb/vnodes/row"
+)
 
 // HideExpired makes reads of a table return the cells that have expired at ReadSpec.Now as freed cells (row.Free). So
 // replicas return the same pages, however much their sweeps have freed. clock returns the node's time in unix seconds,
 // and must not block. A nil clock makes reads return cells as they are stored.
-func (e *Engine) HideExpired(id row.StorageID, clock func() int64) {
-	switch t := e.tables.Load().kinds.get(id); {
+func (e *Store) HideExpired(id row.StorageID, clock func() int64) {
+	switch t := e.table(id); {
 	case t == nil:
 	case clock == nil:
 		t.expiryClock.Store(nil)
@@ -32,25 +36,6 @@ func (f *expiryFilter) apply(v row.View, now int64) row.View {
 	return f.row
 }
 
-// freeExpired returns a row without the expired values that the sweep may free. It frees small ones too: repair stores
-// freed cells, and reads without a time would otherwise see replicas differ until the purge.
-func (s *sweep) freeExpired(v row.View) row.View {
-	expired := v.ExpiredAt(s.purge.FreeUpTo)
-	s.census.NextExpiry = min(s.census.NextExpiry, expired.Next)
-	if s.purge.FreeUpTo == 0 || expired.Cells == 0 {
-		return v
-	}
-	s.noteExpired(v)
-	return row.Free(nil, v, s.purge.FreeUpTo)
-}
-
-// noteExpired precedes the rewrite of a row. The index entries of its expired values become stale without a write.
-func (s *sweep) noteExpired(v row.View) {
-	if v.HasExpiry() {
-		s.e.Indexes.noteMissed(s.t, 1)
-	}
-}
-
 // showsExpired reports whether a page of one row has an expired cell. Such a page depends on the time of its read, so
 // the row cache neither keeps nor returns it.
 func showsExpired(page []byte, now int64) bool {
@@ -64,5 +49,22 @@ func showsExpired(page []byte, now int64) bool {
 		case event == row.PageRow:
 			return r.Row.HasExpired(now)
 		}
+	}
+}
+
+func samePurge(a, b *row.Purge) bool {
+	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
+		slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose) && slices.Equal(a.KeepsNulls, b.KeepsNulls)
+}
+
+// Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
+func (e *Store) Hide(id row.StorageID, p row.Purge) {
+	t := e.table(id)
+	if t == nil {
+		return
+	}
+	defer e.dead.BeginHiding(id, t.purge.Load(), &p)()
+	if was := t.purge.Swap(&p); was == nil || !samePurge(was, &p) {
+		t.version.raiseAll()
 	}
 }

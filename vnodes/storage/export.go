@@ -32,7 +32,7 @@ import (
 var exportPages = sync.Pool{New: func() any { return new([]byte) }}
 
 // Export appends the page of a range that Read gives as an SSTable; nothing, if it is empty. stop is where the next one begins; nil: the range is through.
-func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
+func (e Transfers) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
 	if e.series.Has(spec.Storage) {
 		return e.exportSeries(ctx, *spec, dst)
 	}
@@ -44,7 +44,7 @@ func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte
 	var steps sched.Steps
 	defer steps.End()
 	dst = slices.Grow(dst, len(*page)+len(*page)/16)
-	file, err = appendSorted(dst, e.tables.Load().exportCodec(spec.Storage), func(add func(key, value []byte) error) (err error) {
+	file, err = appendSorted(dst, exportCodec(e.tables.Load(), spec.Storage), func(add func(key, value []byte) error) (err error) {
 		stop, err = eachEntry(spec.Storage, *page, inSlices(ctx, &steps, add))
 		return err
 	})
@@ -56,8 +56,8 @@ func (e *Engine) Export(ctx context.Context, spec *storeapi.ReadSpec, dst []byte
 
 // exportCodec returns the codec of a table's SSTables for another store. An ingested file may never be written again,
 // so it gets the codec of the last level. A file whose rows go the way of writes is read only once.
-func (s *tableSet) exportCodec(id row.StorageID) *block.CompressionProfile {
-	if t := s.kinds.get(id); t == nil || !t.takesFiles() || s.inBlobs[id] {
+func exportCodec(s *tableSet, id row.StorageID) *block.CompressionProfile {
+	if t := s.get(id); t == nil || !takesFiles(t) || s.inBlobs[id] {
 		return block.FastestCompression
 	}
 	return s.lastCodec(id)
@@ -65,10 +65,10 @@ func (s *tableSet) exportCodec(id row.StorageID) *block.CompressionProfile {
 
 // AppendSortedFile appends one of mutations, which have to be in the table's order, each of another partition.
 // REQUIRES: there is at least one.
-func (e *Engine) AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byte, error) {
+func (e Transfers) AppendSortedFile(ctx context.Context, dst []byte, ms []row.Mutation) ([]byte, error) {
 	var steps sched.Steps
 	defer steps.End()
-	return appendSorted(dst, e.tables.Load().exportCodec(ms[0].Storage), func(add func(key, value []byte) error) (err error) {
+	return appendSorted(dst, exportCodec(e.tables.Load(), ms[0].Storage), func(add func(key, value []byte) error) (err error) {
 		var key []byte
 		for i := 0; i < len(ms) && err == nil; i++ {
 			m := &ms[i]
@@ -195,3 +195,6 @@ var sortedSchemas = func() sstable.KeySchemas {
 }()
 
 var exportChecksums = crc32.MakeTable(crc32.Castagnoli)
+
+// Transfers moves rows between stores as SSTables.
+type Transfers struct{ *Store }

@@ -152,7 +152,7 @@ func TestNoDirectoryForAMarker(t *testing.T) {
 	e, err := Open(Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(error) { fatal.Add(1) }})
 	check(t, err)
 	fs.broken.Store(true)
-	g := guardFS{FS: fs, e: e}
+	g := guardFS{FS: fs, e: e.Store}
 	g.opened.Store(true)
 	f, err := g.Create("data/marker.manifest.000009.MANIFEST-000009", vfs.WriteCategoryUnspecified)
 	if err != nil || f == nil || fatal.Load() != 1 {

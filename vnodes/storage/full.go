@@ -1,16 +1,12 @@
 package storage
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // Writes read nothing, so no write knows how large its row is. Whoever reads a key to collapse it, or since a lot was written to it, does; and keys that have reached
@@ -30,6 +26,9 @@ type grownKey struct {
 	// deleted: something of it was. Until its size has been looked at again it is taken to have room.
 	deleted bool
 }
+
+// any reports whether some key is full.
+func (f *fullKeys) any() bool { return f.n.Load() > 0 }
 
 // learn takes a key's size.
 func (f *fullKeys) learn(hash uint64, size int) {
@@ -75,43 +74,13 @@ func (f *fullKeys) admit(hash uint64, adds bool) (size int) {
 	return 0
 }
 
-// AdmitGrowth gives an ErrFull if some mutation adds to a row, or to what a partition holds beside its rows, that is known to have reached limits.Row. It is for what clients
-// write: what completes a replica (repairs, hints) is taken, or replicas that learned this at different times would never be equal.
-func (e *Engine) AdmitGrowth(ms []row.Mutation) error {
-	if e.hot.full.n.Load() == 0 {
-		return nil
+// due counts the write of an operand, and says what it makes due.
+func (h *hotKeys) due(hash uint64, marker byte, fragment []byte) hotStep {
+	perWrite := uint64(bytesPerWrite)
+	if marker == keys.MarkerHeader && len(fragment) <= bytesPerRangeWrite && row.OnlyRanges(fragment) {
+		perWrite = bytesPerRangeWrite
 	}
-	var key []byte
-	tables := e.tables.Load()
-	for i := range ms {
-		m := &ms[i]
-		t := tables.kinds.get(m.Storage)
-		if t == nil {
-			continue // Apply refuses it
-		}
-		key = t.appendHeaderPrefix(key[:0], m.Token, m.Key)
-		prefix := len(key)
-		if len(m.Header) > 0 {
-			if size := e.hot.full.admit(xxhash.Sum64(append(key, keys.MarkerHeader)), row.HeaderAdds(m.Header)); size > 0 {
-				return fmt.Errorf("%w: the partition's static columns and range tombstones have %d bytes and may not grow "+
-					"beyond %d; delete the partition, or the static values that it no longer needs",
-					storeapi.ErrFull, size, limits.Row)
-			}
-		}
-		for _, entry := range m.Rows {
-			key = append(append(key[:prefix], keys.MarkerRow), entry.Clustering...)
-			if size := e.hot.full.admit(xxhash.Sum64(key), row.View(entry.Fragment).Adds()); size > 0 {
-				return fmt.Errorf("%w: the row has %d bytes and may not grow beyond %d; delete some of its values, "+
-					"or spread them over more rows", storeapi.ErrFull, size, limits.Row)
-			}
-		}
-	}
-	return nil
-}
-
-// due counts a write of so many bytes and says what it makes due.
-func (h *hotKeys) due(hash uint64, bytes int, perWrite uint64) hotStep {
-	step := h.count(hash, bytes, perWrite)
+	step := h.count(hash, len(fragment), perWrite)
 	if step == leaveKey && h.full.wasDeletedFrom(hash) {
 		return lookAtSize
 	}

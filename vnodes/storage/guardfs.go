@@ -47,10 +47,11 @@ const (
 // While Pebble opens the store it gets the errors: it gives them back.
 type guardFS struct {
 	vfs.FS
-	e       *Engine
+	e       *Store
 	opened  atomic.Bool
 	witness *witness.File
 
+	failures     storefile.BlobFailures
 	copyManifest bool // set before Pebble opens the store
 }
 
@@ -149,7 +150,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 		return nil, err
 	}
 	f, err := g.file(name, func() (vfs.File, error) {
-		if f := g.e.placement.create(name, c); f != nil {
+		if f := g.e.hooks.Tablespaces.Create(name, c); f != nil {
 			return f, nil
 		}
 		return create()
@@ -160,7 +161,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if c == "pebble-compaction" {
 		f = compactionOutput{File: f, owner: &g.e.compactor}
 	}
-	return g.e.schedule(storefile.BufferTable(g.e.blobs.failures.Watch(name, f)), c), nil
+	return g.e.schedule(storefile.BufferTable(g.failures.Watch(name, f)), c), nil
 }
 
 // createMarker makes the empty file whose name says which manifest counts. Pebble v2.1.7 syncs the directory only once the new marker is there and the old one gone:
@@ -426,7 +427,7 @@ func (g *guardFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 
 // SampleDisk judges the disk by the calls in progress. It takes no lock, and neither touches the disk nor logs. One
 // goroutine must call it, with DiskSamplePause between the calls.
-func (e *Engine) SampleDisk() storeapi.DiskState { return e.slow.Sample() }
+func (e *Store) SampleDisk() storeapi.DiskState { return e.slow.Sample() }
 
 // ProbeDisk writes, syncs and reads a file in a directory at intervals, until ctx ends.
-func (e *Engine) ProbeDisk(ctx context.Context, fs disk.FS, dir string) { e.slow.Probe(ctx, fs, dir) }
+func (e *Store) ProbeDisk(ctx context.Context, fs disk.FS, dir string) { e.slow.Probe(ctx, fs, dir) }

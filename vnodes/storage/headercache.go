@@ -316,14 +316,13 @@ func (r *reader) openBetweenWrites(entry *headerEntry) (it lend.Iterator, pendin
 		it, err = lend.Iter(e.db.NewIter(&r.bounds))
 		pending, ok = e.headers.pendingOf(entry)
 	}
-	word := e.doubt.wordOf(r.spec)
-	if was := word.Load(); was&doubtMask == 0 {
-		if open(); err != nil || word.Load() == was {
+	if before := e.doubt.glanceFor(r.spec); before.atRest() {
+		if open(); err != nil || before.unchanged() {
 			return it, pending, ok, err
 		}
 		_ = it.Close() // it has read nothing
 	}
-	stripe := &e.hot.stripes[xxhash.Sum64(entry.key)%stripeCount]
+	stripe := e.hot.stripeOf(xxhash.Sum64(entry.key))
 	stripe.Lock()
 	defer stripe.Unlock()
 	open()

@@ -66,7 +66,7 @@ func regainFrom(t *testing.T, e, replica *Engine) {
 		check(t, e.Integrity.Regained(loss, s))
 	}
 	must(e.Integrity.Salvage(t.Context(), intoStore{e}))
-	if kept, damage := must(e.Integrity.allCuts()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Integrity.Lost())) > 0 {
+	if kept, damage := must(e.Integrity.allCuts()), scrubbed(t, e); len(kept)+len(damage)+len(must(e.Lost())) > 0 {
 		t.Fatalf("after the rebuild: checkpoints %v, damage %v", kept, damage)
 	}
 }
@@ -303,7 +303,7 @@ func TestADamagedIndexIsBuiltAgain(t *testing.T) {
 		if _, err := e.Read(t.Context(), &byIndex, nil); !errors.Is(err, storeapi.ErrLost) {
 			t.Errorf("a read by the index without its entries: %v", err)
 		}
-		check(t, e.Integrity.Regained(e.Integrity.Loss(), wholeTable(x.ID)))
+		check(t, e.Integrity.Regained(e.Loss(), wholeTable(x.ID)))
 		synctest.Wait()
 		if rows := readAll(t, e, byIndex); len(values(rows)) != 1 || !e.Indexes.Built(x.ID) {
 			t.Errorf("%v; built: %t", rows, e.Indexes.Built(x.ID))

@@ -41,14 +41,6 @@ type hotKeys struct {
 	rewrites uint64       // ranges deleted and files ingested; changed with all stripes held, read with one
 }
 
-// hotKey is a key whose chain has to be shortened, or whose size is to be looked at.
-type hotKey struct {
-	hash uint64
-	slot uint16 // the partition's, in inDoubt
-	step hotStep
-	key  []byte
-}
-
 // hotStep is what a write makes due.
 type hotStep uint8
 
@@ -159,4 +151,13 @@ func (h *hotKeys) lockAll() (unlock func()) {
 			h.stripes[i].Unlock()
 		}
 	}
+}
+
+// stripeOf returns the lock of a key's hash.
+func (h *hotKeys) stripeOf(hash uint64) *sync.RWMutex { return &h.stripes[hash%stripeCount] }
+
+// lockAny keeps out those who take all stripes, as the drop of a table does.
+func (h *hotKeys) lockAny() (unlock func()) {
+	h.stripes[0].RLock()
+	return h.stripes[0].RUnlock
 }

@@ -54,7 +54,7 @@ func (i *idleFlush) dueCompact(now time.Time) bool {
 }
 
 // look is called about once a second.
-func (i *idleFlush) look(e *Engine) {
+func (i *idleFlush) look(e *Store) {
 	now := time.Now()
 	if now.Sub(i.looked) < idleLook || e.failed.Load() != nil || e.space.full.Load() {
 		return
@@ -70,12 +70,12 @@ func (i *idleFlush) look(e *Engine) {
 
 // compactRested brings down what lies in L0 of tables that have a good part of their bytes there, as one that was just loaded has. Pebble leaves it: its L0 is compacted once it is several levels
 // deep. There each row is a merge operand, which a scan merges and copies, and a point read looks for in every file: a scan of such a table takes half as long again.
-func (e *Engine) compactRested() {
+func (e *Store) compactRested() {
 	levels, err := e.db.SSTables()
 	if err != nil || len(levels[0]) == 0 {
 		return
 	}
-	for id := range e.tables.Load().kinds.all {
+	for id := range e.tables.Load().all {
 		fresh := bytesOf(id, levels[0])
 		if fresh == 0 {
 			continue

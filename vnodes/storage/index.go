@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/binary"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -8,7 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
@@ -23,40 +23,6 @@ import (
 //
 // So the entries of a term have the order of the table. No partition has the token that is written as 0.
 
-// Indexes is the part of the engine that builds, probes and sweeps indexes and views. It has three goroutines:
-// the builder (indexbuild.go), and the sweeper and the cleaner (indexsweep.go).
-type Indexes struct {
-	part
-	rows    pageReader
-	vectors *vectors.Searcher
-	sync    func() error // Engine.Sync
-
-	turns   rowTurns
-	look    chan struct{} // asks the builder to look, capacity 1
-	stale   chan *matcher // what reads leave to the cleaner
-	met     chan struct{} // wakes the cleaner; capacity 1
-	doubted chan struct{} // wakes the sweeper for an epoch or for a walk; capacity 1
-	failing row.StorageID // the index whose build failed last time; only buildIndexes uses it
-
-	changes     indexLog
-	mayWalk     atomic.Bool  // a walk may be due sooner than the sweeper has planned
-	still       bool         // the store is only looked at, so there are no walks
-	rowsChecked atomic.Int64 // by the sweeper
-}
-
-func (si *Indexes) init(core *engineCore, rows pageReader, vectors *vectors.Searcher, sync func() error) {
-	si.engineCore, si.rows, si.vectors, si.sync = core, rows, vectors, sync
-	si.look, si.stale = make(chan struct{}, 1), make(chan *matcher, maxStaleReads)
-	si.doubted, si.met = make(chan struct{}, 1), make(chan struct{}, 1)
-}
-
-func (si *Indexes) start(still bool) {
-	si.still = still
-	si.jobs.Start(background.Job{Name: "index_build", Wake: si.look, Step: si.buildIndexes})
-	si.jobs.Start(si.sweeper())
-	si.jobs.Start(si.cleaner())
-}
-
 // index is an Index that the engine keeps.
 type index struct {
 	storeapi.Index
@@ -66,11 +32,11 @@ type index struct {
 
 // indexState outlasts changes of the schema that leave the index as it is.
 type indexState struct {
-	ready atomic.Bool   // all rows have their entries
-	gone  atomic.Bool   // the index was dropped: its entries may be, too
-	place atomic.Uint64 // how many tokens its build has passed
-	since time.Time     // when this process heard of it
-	walk  indexWalk
+	ready   atomic.Bool   // all rows have their entries
+	gone    atomic.Bool   // the index was dropped: its entries may be, too
+	place   atomic.Uint64 // how many tokens its build has passed
+	since   time.Time     // when this process heard of it
+	sweeper partState
 }
 
 // appendTerm appends the prefix that all entries of a value share.
@@ -151,7 +117,7 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	w.vectors = vectors.Writes{}
 	for i := range ms {
 		m := &ms[i]
-		indexes := tables.kinds.get(m.Storage).indexes.Load()
+		indexes := tables.get(m.Storage).indexes.Load()
 		if indexes == nil {
 			continue
 		}
@@ -177,9 +143,9 @@ func (w *write) addEntries(tables *tableSet, ms []row.Mutation) {
 	}
 }
 
-// setTables gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain).
+// setIndexes gives the tables their indexes. A write that was encoded before sees next when it looks again (admitAgain).
 // REQUIRES: Engine.mu; next is not shown yet.
-func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []*index) error {
+func (e *Store) setIndexes(old, next *tableSet, change *TableChange, former []*index) error {
 	next.indexes = cloneOrMake(old.indexes)
 	for _, x := range former {
 		delete(next.indexes, x.ID)
@@ -187,7 +153,7 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 	lists := make(map[row.StorageID][]*index)
 	tags := make(map[row.StorageID][]*index)
 	for _, x := range change.Indexes {
-		t := next.kinds.get(x.Table)
+		t := next.get(x.Table)
 		if t != nil && t.series != nil && x.Static {
 			tags[x.Table] = append(tags[x.Table], &index{Index: x, indexState: &indexState{}}) // never ready, so no read looks for entries
 		}
@@ -200,7 +166,7 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 			kept.indexState, keptVectors = was.indexState, was.vectors
 		}
 		if x.Vector != nil {
-			if err := si.openVectors(kept, keptVectors); err != nil {
+			if err := e.openVectors(kept, keptVectors); err != nil {
 				return err
 			}
 		}
@@ -208,7 +174,7 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 		lists[x.Table] = append(lists[x.Table], kept)
 	}
 	for id := range change.Tables {
-		t := next.kinds.get(id)
+		t := next.get(id)
 		if t.series != nil {
 			t.tags.Store(new(tags[id]))
 		}
@@ -222,9 +188,74 @@ func (si *Indexes) setTables(old, next *tableSet, change *TableChange, former []
 		if now := next.indexes[was.ID]; now == nil || now.indexState != was.indexState {
 			was.gone.Store(true)
 			if was.Vector != nil {
-				si.vectors.Drop(was.vectors)
+				e.Vectors.Drop(was.vectors)
 			}
 		}
 	}
 	return nil
 }
+
+// rebuildIndex starts the build of an index from the beginning. It ignores the ids of tables.
+func (e *Store) rebuildIndex(id row.StorageID) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old := e.tables.Load()
+	x := old.indexes[id]
+	if x == nil {
+		return nil
+	}
+	x.gone.Store(true) // a build that is under way stores no further progress
+	b := e.db.NewBatch()
+	_ = b.Delete(keys.AppendSystem(nil, keys.SpaceEngine, indexName(id)), nil) // fails only for indexed batches
+	if err := e.rewrite(b); err != nil {
+		return err
+	}
+	next, change := *old, &TableChange{Tables: map[row.StorageID]TableKind{x.Table: OnDisk}}
+	former := old.indexesOf(change)
+	for _, each := range former {
+		change.Indexes = append(change.Indexes, each.Index)
+	}
+	if err := e.setIndexes(old, &next, change, former); err != nil {
+		return err
+	}
+	e.tables.Store(&next)
+	e.hooks.Indexes.Build()
+	e.Vectors.Wake()
+	return nil
+}
+
+// entry is one of an index or a view.
+type entry struct{ key, value []byte }
+
+// origin is where an entry's row lies: its key without table and marker.
+func (x *index) origin(one entry) []byte {
+	if x.Place != nil {
+		return one.value
+	}
+	if x.Vector != nil {
+		return vectors.OriginOf(one.key)
+	}
+	return one.key[keys.Split(one.key)+1:]
+}
+
+func (t *table) indexList() []*index {
+	if list := t.indexes.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// indexName is the name of an index's entry.
+func indexName(id row.StorageID) string {
+	return indexPrefix + string(binary.BigEndian.AppendUint32(nil, uint32(id)))
+}
+
+func walkKey(id row.StorageID) []byte {
+	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, walkPrefix), uint32(id))
+}
+
+// The names of the engine's own entries about an index's build and its walks begin so.
+const indexPrefix, walkPrefix = "index/", "walk/"
+
+// missedMany stands for an unknown, large number of changes.
+const missedMany = 1 << 32

@@ -88,7 +88,7 @@ func (s *indexTwin) change(t *rapid.T) {
 		}
 	}
 	failRapid(t, setIndexes(s.e, s.indexes...))
-	failRapid(t, s.e.dropper.dropAbsent())
+	failRapid(t, s.e.Dropper.dropAbsent())
 }
 
 func (s *indexTwin) reopen(t *rapid.T) {
@@ -218,7 +218,7 @@ func TestAReadByIndexEndsIfItsTableIsDroppedMeanwhile(t *testing.T) {
 	if err := setIndexes(e, lengthIndex); err != nil {
 		t.Fatal(err)
 	}
-	dropped := e.tables.Load().kinds.get(testTable)
+	dropped := e.table(testTable)
 	if err := e.SetTables(nil, lengthIndex.ID); err != nil {
 		t.Fatal(err)
 	}

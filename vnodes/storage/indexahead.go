@@ -21,9 +21,9 @@ const untimedRows = 2
 type prefetcher struct {
 	from  source
 	t     *table
-	x     *index // nil: the value of an entry is its row's origin, as in a view
-	blobs *blobs // as pebbleCursor's
-	limit int    // the rows that will probably be enough; 0: all are needed
+	x     *index      // nil: the value of an entry is its row's origin, as in a view
+	blobs *engineCore // as pebbleCursor's
+	limit int         // the rows that will probably be enough; 0: all are needed
 
 	overlap  workers.Overlap
 	wave     []entry
@@ -121,7 +121,7 @@ func (p *prefetcher) loadWave() {
 
 // loadBlocksOf brings a key into the block cache, and its value unless that has more than most bytes. It returns the
 // value's size. It ignores errors, because the read that follows meets them too.
-func loadBlocksOf(from source, blobs *blobs, key []byte, most int) int {
+func loadBlocksOf(from source, blobs *engineCore, key []byte, most int) int {
 	it, err := lend.Iter(from.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: append(slices.Clip(key), 0)}))
 	if err != nil {
 		return 0

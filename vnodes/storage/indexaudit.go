@@ -36,7 +36,7 @@ func (si *Indexes) Audit(ctx context.Context, id row.StorageID, fix bool, report
 		}
 	}
 	if fix {
-		return si.sync()
+		return si.Sync()
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (a *audit) step(part func() (bool, error)) (done bool, err error) {
 	if !a.x.ready.Load() {
 		return false, storeapi.ErrBuilding
 	}
-	a.row.t, a.found = tables.kinds.get(a.x.Table), storeapi.Audited{}
+	a.row.t, a.found = tables.get(a.x.Table), storeapi.Audited{}
 	if done, err = part(); a.x.gone.Load() {
 		return false, dropped
 	}
@@ -129,11 +129,11 @@ func (a *audit) confirm(absent []entry, missing *pebble.Batch) (err error) {
 	slices.SortFunc(absent, compareKeys)
 	absent = slices.CompactFunc(absent, func(a, b entry) bool { return compareKeys(a, b) == 0 })
 	for {
-		before := a.owner.doubt.glance(&a.owner.doubt.all)
+		before := a.owner.doubt.glanceAll()
 		if absent, err = a.lost(absent); len(absent) == 0 || err != nil {
 			return err
 		}
-		if before.sawAll(&a.owner.doubt) {
+		if before.sawAll() {
 			break
 		}
 		if err := a.owner.awaitPublished(a.row.ctx); err != nil {
@@ -155,7 +155,7 @@ func (a *audit) lost(entries []entry) (lost []entry, err error) {
 	snapshot := a.owner.db.NewSnapshot()
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	a.row.from = snapshot
-	stale, err := a.x.lacking(&a.row, entries)
+	stale, err := lacking(a.x, &a.row, entries)
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,7 +18,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -35,19 +33,12 @@ import (
 // The engine's own entry of an index:
 //
 //	| version u8 = 1 | ready u8: 0 or 1 | position, as row.Position writes it; nothing: the beginning, or ready |
-const (
-	indexVersion = 1
-	indexPrefix  = "index/"
-)
-
-// buildRetry is how long it waits where it can't go on: the disk is full, say.
-const buildRetry = time.Second
+const indexVersion = 1
 
 var (
 	// buildBytes and buildRows bound a page of a build, and a batch of its entries. Neither has a checkpoint,
 	// so beside requests they have hurriedBuildRows.
 	buildBytes       = sizes.Vary("storage.buildBytes", 64<<10, 64)
-	buildRows        = sizes.Vary("storage.buildRows", 512, 1)
 	hurriedBuildRows = sizes.Vary("storage.hurriedBuildRows", 96, 1)
 )
 
@@ -57,11 +48,6 @@ const buildRunGrowth = 16
 
 // buildPage is hit before a page is read; an error has the build wait and read its run again.
 var buildPage = fault.New("storage/build-page")
-
-// indexName is the name of an index's entry.
-func indexName(id row.StorageID) string {
-	return indexPrefix + string(binary.BigEndian.AppendUint32(nil, uint32(id)))
-}
 
 // buildIndexes builds one index after the other. It runs whenever ChangeTables asks, and after a failure.
 func (si *Indexes) buildIndexes(ctx context.Context, run *background.Run) error {
@@ -114,16 +100,6 @@ func (b *build) run(ctx context.Context) error {
 			return si.unlessEnding(err)
 		}
 	}
-}
-
-// building is the number of indexes that aren't ready.
-func (si *Indexes) building() (n int) {
-	for _, x := range si.tables.Load().indexes {
-		if !x.ready.Load() {
-			n++
-		}
-	}
-	return n
 }
 
 // build is one index being built.
@@ -228,7 +204,7 @@ func (b *build) stepRows() int {
 func (b *build) read(t *table) (err error) {
 	spec := storeapi.ReadSpec{Storage: t.id, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, After: b.after, ByteLimit: buildBytes}
 	spec.WorkLimit = b.stepRows()
-	b.buf, _, err = b.owner.rows.readWhole(b.ctx, b.owner.db, t, &spec, b.buf)
+	b.buf, _, err = b.owner.readWhole(b.ctx, b.owner.db, t, &spec, b.buf)
 	b.task.Disk(len(b.buf))
 	return err
 }
@@ -242,18 +218,6 @@ func (b *build) reached(entry []byte) (done bool, err error) {
 		b.x.place.Store(uint64(b.after.Token - vnodes.MinToken))
 	}
 	return done, err
-}
-
-// BuiltShare says how far the build of an index or a view has come through the tokens: from 0 to 1, which only one has that is ready.
-func (si *Indexes) BuiltShare(id row.StorageID) float64 {
-	switch x := si.tables.Load().indexes[id]; {
-	case x == nil:
-		return 0
-	case x.ready.Load():
-		return 1
-	default:
-		return float64(x.place.Load()>>32) / (1 << 32)
-	}
 }
 
 // built reports whether the index is ready, by what the store says of it.
@@ -326,22 +290,4 @@ func parseIndexEntry(b []byte) (ready bool, after *row.Position, err error) {
 		err = fmt.Errorf("%w: %d extra bytes after the position of an index", row.ErrCorrupt, len(rest))
 	}
 	return false, &p, err
-}
-
-// absent returns the indexes that the engine knows and the schema doesn't, those without entries, too.
-func (si *Indexes) absent() (ids []row.StorageID, err error) {
-	tables := si.tables.Load()
-	all := keys.AppendSystem(nil, keys.SpaceEngine, indexPrefix)
-	// Not scanSpace, which may wait for a flush to be published: nobody publishes any more while the engine closes. What a flush hides is dropped another time.
-	it, err := lend.Iter(si.db.NewIter(&pebble.IterOptions{LowerBound: all, UpperBound: keys.AppendSystem(nil, keys.SpaceEngine+1, "")}))
-	if err != nil {
-		return nil, err
-	}
-	for ok := it.First(); ok && bytes.HasPrefix(it.Key(), all); ok = it.Next() {
-		id := row.StorageID(binary.BigEndian.Uint32(it.Key()[len(all):]))
-		if tables.indexes[id] == nil && id <= tables.highest {
-			ids = append(ids, id)
-		}
-	}
-	return ids, errors.Join(it.Error(), it.Close())
 }

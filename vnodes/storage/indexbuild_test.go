@@ -155,7 +155,7 @@ func TestAnIndexIsDropped(t *testing.T) {
 		apply(t, e, insert(testTable, "k", strconv.Itoa(i), 1, "3"))
 	}
 	// The engine's own builder reaches the fault too, perhaps late. It must not drop the second index.
-	drop := sync.OnceValue(func() error { return errors.Join(setTablesOnly(e), e.dropper.dropAbsent()) })
+	drop := sync.OnceValue(func() error { return errors.Join(setTablesOnly(e), e.Dropper.dropAbsent()) })
 	var reached atomic.Bool
 	disable, err := fault.Enable("storage/build-page", func() error {
 		reached.Store(true)
@@ -179,7 +179,7 @@ func TestAnIndexIsDropped(t *testing.T) {
 	}
 	x := e.tables.Load().indexes[again.ID]
 	check(t, setTablesOnly(e))
-	check(t, e.dropper.dropAbsent())
+	check(t, e.Dropper.dropAbsent())
 	if n := stored(t, e, again.ID); n != 0 || !x.gone.Load() {
 		t.Errorf("%d entries are left, gone: %v", n, x.gone.Load())
 	}

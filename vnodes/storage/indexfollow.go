@@ -28,15 +28,16 @@ var errEpochTooLong = errors.New("storage: the sweeper of indexes is behind")
 func (s *indexSweep) followEpoch(epoch *indexEpoch) (failed error) {
 	until := time.Now().Add(followAtMost)
 	for _, id := range slices.Sorted(maps.Keys(epoch.records)) {
-		t := s.tables.Load().kinds.get(id)
+		t := s.table(id)
 		if t == nil {
 			continue
 		}
 		f := changeFollower{sweep: s, indexes: t.indexList(), records: epoch.records[id], until: until}
-		f.old = rowReader{ctx: s.ctx, from: epoch.before, core: s.engineCore, t: t, frozen: true}
+		f.old = *s.newRowReader(s.ctx, epoch.before, t)
+		f.old.frozen = true
 		if err := f.run(); err != nil {
 			s.abandon(t, f.records)
-			s.noteMissed(t, f.oldRows) // a deleted range may have as many rows again
+			s.NoteMissed(t, f.oldRows) // a deleted range may have as many rows again
 			if !errors.Is(err, errEpochTooLong) {
 				failed = err
 			}
@@ -59,7 +60,7 @@ func (si *Indexes) abandon(t *table, records changeRecords) {
 // there has to be one.
 func (si *Indexes) noteUnfollowed(t *table, kind changeKind) {
 	for _, x := range t.indexList() {
-		if t.leavesStale(kind) || kind == rowInserted && x.walk.missed.Load() == 0 {
+		if leavesStale(t, kind) || kind == rowInserted && walkOf(x).missed.Load() == 0 {
 			si.noteMissedBy(x, 1)
 		}
 	}
@@ -172,7 +173,7 @@ func (f *changeFollower) writtenRows() (rows []entry) {
 			}
 		case kind == entryWritten && len(f.kinds) > len(rows):
 			i, origin := f.originOf(kind, one)
-			if origin != nil && !f.indexes[i].hasFixedTerms() && !f.indexes[i].ByPath &&
+			if origin != nil && !hasFixedTerms(f.indexes[i]) && !f.indexes[i].ByPath &&
 				f.kinds[xxhash.Sum64(origin)] == rowUpdated {
 				matters(origin, rowChanged, allIndexes)
 			}
@@ -213,14 +214,6 @@ func (f *changeFollower) readOldRows(rows []entry) error {
 	})
 }
 
-// isCovered reports whether the row that was read last lies under a partition or range tombstone.
-func (r *rowReader) isCovered() bool {
-	var page row.PageReader
-	page.Reset(r.page)
-	event, err := page.Next()
-	return err == nil && event == row.PagePartition && page.Header.Covering(r.at.Clustering) != row.NoDeletion
-}
-
 // readOldPartition suspects the entries of a partition's statics, and of the rows that its new deletions cover.
 func (f *changeFollower) readOldPartition(origin string) error {
 	merged, err := row.MergeHeaders(nil, f.headers[origin]...)
@@ -252,7 +245,7 @@ func (f *changeFollower) readOldPage(spec *storeapi.ReadSpec) (stop *row.Positio
 	if spec.Slices == nil {
 		from = old.shared.or(from, old.t, storeapi.Slice{})
 	}
-	if old.page, _, err = f.sweep.rows.readWhole(old.ctx, from, old.t, spec, old.page); err != nil {
+	if old.page, _, err = f.sweep.readWhole(old.ctx, from, old.t, spec, old.page); err != nil {
 		return nil, err
 	}
 	f.sweep.task.Disk(len(old.page))
@@ -277,7 +270,7 @@ func (f *changeFollower) suspect(static bool, clustering []byte, v row.View, spa
 	}
 	f.oldRows++
 	for i, x := range f.indexes {
-		if x.Vector == nil && x.Static == static && spared&x.bit() == 0 {
+		if x.Vector == nil && x.Static == static && spared&bitOf(x) == 0 {
 			f.key = x.entries(f.key, f.old.prefix, f.old.at.Key, clustering, v, func(key, value []byte) {
 				f.suspects[i] = append(f.suspects[i], entry{bytes.Clone(key), bytes.Clone(value)})
 			})

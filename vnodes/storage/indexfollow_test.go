@@ -62,7 +62,7 @@ func withIndexedStore(t *testing.T, indexes []storeapi.Index, test func(*testing
 		s.fs = s.device.Wrap(disk.Memory())
 		s.reopen()
 		defer func() { check(t, s.Close()) }()
-		s.Indexes.noteMissed(s.tables.Load().kinds.get(testTable), missedMany) // a new index has its walk sooner
+		s.Indexes.NoteMissed(s.table(testTable), missedMany) // a new index has its walk sooner
 		s.after(walkDelay(0, 1))
 		test(t, s)
 	})
@@ -104,7 +104,7 @@ func (s *indexedStore) wantEntries(when string, want int) {
 func (s *indexedStore) wantNoWalk() {
 	s.t.Helper()
 	for id, x := range s.tables.Load().indexes {
-		if w := &x.walk; !w.loaded || w.missed.Load() > 0 || w.from != nil {
+		if w := walkOf(x); !w.loaded || w.missed.Load() > 0 || w.from != nil {
 			s.t.Errorf("index %d waits for a walk", id)
 		}
 	}

@@ -1,9 +1,9 @@
 package storage
 
 import (
-	"cmp"
 	"encoding/binary"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +14,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // maxEpochBytes bounds the records of an epoch, as half a memtable does. Further changes are left to a walk.
@@ -29,7 +28,8 @@ type indexLog struct {
 	sync.Mutex
 	epoch   *indexEpoch // nil: nothing was written since the sweeper took the last epoch
 	watches []*entryWatch
-	backlog int // the changes of this epoch, and of the one that is being followed
+	prefix  []byte // scratch
+	backlog int    // the changes of this epoch, and of the one that is being followed
 	// deleted has the newest timestamp of the writes that may have deleted an entry's cell, by a hash of the partition.
 	deleted [1024]int64
 }
@@ -37,8 +37,8 @@ type indexLog struct {
 // indexEpoch is the writes of up to about a second, and the state that they have changed.
 type indexEpoch struct {
 	began   time.Time
-	frozen  frozenState
-	before  *pinSource                      // reads frozen
+	before  source
+	frozen  io.Closer                       // of before
 	records map[row.StorageID]changeRecords // by table
 	bytes   int
 	changes int // that have probably left stale entries
@@ -87,11 +87,11 @@ func (r changeRecords) all(yield func(changeKind, entry) bool) {
 // indexMask is a set of indexes. Several may share a bit, which only adds work.
 type indexMask uint64
 
-func (x *index) bit() indexMask { return 1 << (x.ID % 64) }
+func bitOf(x *index) indexMask { return 1 << (x.ID % 64) }
 
 // encode returns the value of a row's record. The empty value stands for all indexes.
 func (m indexMask) encode(room []byte, indexes []*index) []byte {
-	if !slices.ContainsFunc(indexes, func(x *index) bool { return m&x.bit() == 0 }) {
+	if !slices.ContainsFunc(indexes, func(x *index) bool { return m&bitOf(x) == 0 }) {
 		return nil
 	}
 	return binary.BigEndian.AppendUint64(room, uint64(m))
@@ -111,10 +111,10 @@ const allIndexes = ^indexMask(0)
 func kindOfChange(indexes []*index, fragment row.View, deleted int64) (_ changeKind, affected indexMask) {
 	cells, changes := fragment.Index(), false
 	for _, x := range indexes {
-		if cells.Deletion() != row.NoDeletion || x.isChangedBy(fragment, &cells, deleted) {
-			changes, affected = true, affected|x.bit()
+		if cells.Deletion() != row.NoDeletion || isChangedBy(x, fragment, &cells, deleted) {
+			changes, affected = true, affected|bitOf(x)
 		} else if x.Column == row.Marker && !x.ReadsRows { // Any cell may matter to a view, or to an index of the key.
-			affected |= x.bit()
+			affected |= bitOf(x)
 		}
 	}
 	if !changes {
@@ -127,7 +127,7 @@ func kindOfChange(indexes []*index, fragment row.View, deleted int64) (_ changeK
 }
 
 // isChangedBy reports whether the cells of a fragment probably leave a stale entry, if their row exists.
-func (x *index) isChangedBy(fragment row.View, cells *row.Index, deleted int64) bool {
+func isChangedBy(x *index, fragment row.View, cells *row.Index, deleted int64) bool {
 	for i, to := cells.Span(x.Column); i < to; i++ {
 		// A new element replaces no other. Its own entry is stale only if its deletion has arrived before it.
 		if c := cells.At(i); !x.ByPath || c.Kind != row.Live || c.Timestamp <= deleted {
@@ -144,11 +144,8 @@ func (x *index) isChangedBy(fragment row.View, cells *row.Index, deleted int64) 
 	return x.ReadsRows && (x.Touches == nil || x.Touches(fragment))
 }
 
-// noteWrite reports a write to the sweeper. REQUIRES: order is held shared from now until the batch is visible.
-func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
-	if !w.indexed {
-		return
-	}
+// NoteWrite implements IndexHooks.
+func (si *Indexes) NoteWrite(tables *tableSet, b *pebble.Batch, ms []row.Mutation) {
 	late := time.Now().Add(-followAfter).UnixMicro() // indexLog.deleted knows nothing from before the start
 	si.changes.Lock()
 	defer si.changes.Unlock()
@@ -160,7 +157,7 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 	full := epoch.bytes >= min(maxEpochBytes, int(si.memTable/2))
 	var table *table // of the present mutation
 	add := func(id row.StorageID, kind changeKind, key, restOfKey, value []byte) {
-		if kind != entryWritten && table.leavesStale(kind) {
+		if kind != entryWritten && leavesStale(table, kind) {
 			if epoch.changes++; epoch.changes == epochChanges {
 				background.Signal(si.doubted)
 			}
@@ -175,18 +172,18 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 	}
 	for i := range ms {
 		m := &ms[i]
-		table = w.tables.kinds.get(m.Storage)
+		table = tables.get(m.Storage)
 		indexes := table.indexes.Load()
 		if indexes == nil {
 			continue
 		}
-		w.prefix = keys.AppendPrefix(w.prefix[:0], m.Storage, m.Token, m.Key)
+		si.changes.prefix = keys.AppendPrefix(si.changes.prefix[:0], m.Storage, m.Token, m.Key)
 		deleted := &si.changes.deleted[int(doubtSlot(m.Storage, m.Token))%len(si.changes.deleted)]
 		if len(m.Header) > 0 {
 			header, _ := row.DecodeHeader(m.Header) // a read reports a header that can't be decoded
 			*deleted = max(*deleted, newestDeletion(&header))
 			if header.Static = nil; deletes(&header) || slices.ContainsFunc(*indexes, isStaticIndex) {
-				add(m.Storage, headerWritten, w.prefix[keys.StorageBytes:], nil, header.Append(nil))
+				add(m.Storage, headerWritten, si.changes.prefix[keys.StorageBytes:], nil, header.Append(nil))
 			}
 		}
 		for _, r := range m.Rows {
@@ -194,15 +191,15 @@ func (si *Indexes) noteWrite(w *write, ms []row.Mutation) {
 			if kind != rowUpdated {
 				*deleted = max(*deleted, row.View(r.Fragment).MaxTimestamp())
 			}
-			add(m.Storage, kind, w.prefix[keys.StorageBytes:], r.Clustering, affected.encode(make([]byte, 0, 8), *indexes))
+			add(m.Storage, kind, si.changes.prefix[keys.StorageBytes:], r.Clustering, affected.encode(make([]byte, 0, 8), *indexes))
 		}
 	}
-	for r := w.batch.Reader(); len(r) > 0; {
+	for r := b.Reader(); len(r) > 0; {
 		_, key, value, _, _ := r.Next() // this process has encoded the batch
 		for _, watch := range si.changes.watches {
 			delete(watch.unwritten, string(key))
 		}
-		if x := w.tables.indexes[keys.TableOfBound(key)]; x != nil && x.Vector == nil {
+		if x := tables.indexes[keys.TableOfBound(key)]; x != nil && x.Vector == nil {
 			add(x.Table, entryWritten, key, nil, value)
 		}
 	}
@@ -226,12 +223,12 @@ func (si *Indexes) addBacklog(changes int) {
 }
 
 // hasFixedTerms reports whether the terms depend only on the rows' keys. Every update writes such an entry again.
-func (x *index) hasFixedTerms() bool { return x.Touches != nil && !x.ReadsRows }
+func hasFixedTerms(x *index) bool { return x.Touches != nil && !x.ReadsRows }
 
 func isStaticIndex(x *index) bool { return x.Static }
 
 // leavesStale guesses whether a record that nobody follows stands for a stale entry.
-func (t *table) leavesStale(kind changeKind) bool {
+func leavesStale(t *table, kind changeKind) bool {
 	switch kind {
 	case rowInserted:
 		return t.insertsOverwrite.Load()
@@ -241,43 +238,9 @@ func (t *table) leavesStale(kind changeKind) bool {
 	return kind != entryWritten
 }
 
-func (t *table) indexList() []*index {
-	if list := t.indexes.Load(); list != nil {
-		return *list
-	}
-	return nil
-}
-
 func (si *Indexes) newEpoch() *indexEpoch {
-	glance := si.doubt.glance(&si.doubt.all)
-	before := &pinSource{dead: si.dead.Moments(), headerClock: si.headers.clock.Load()}
-	it, _ := si.db.NewIter(nil) // it fails only for invalid options
-	if before.source = (frozenState{it}); !glance.sawAll(&si.doubt) {
-		before.dead = nil // a flush may hide rows from this state, so no dead run may be learnt from it
-	}
-	return &indexEpoch{began: time.Now(), frozen: frozenState{it}, before: before, records: map[row.StorageID]changeRecords{}}
-}
-
-// frozenState is a source that shows what an unused iterator does. Unlike a snapshot, it doesn't keep compactions from
-// dropping deleted data: it only delays the removal of their input files.
-type frozenState struct{ *pebble.Iterator }
-
-func (s frozenState) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
-	return s.Clone(pebble.CloneOptions{IterOptions: o})
-}
-
-func (s frozenState) Get(key []byte) (value []byte, _ io.Closer, err error) {
-	it, err := lend.Iter(s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true}))
-	if err != nil {
-		return nil, nil, err
-	}
-	if err = pebble.ErrNotFound; it.SeekPrefixGE(key) {
-		value, err = it.ValueAndErr()
-	}
-	if err != nil {
-		return nil, nil, cmp.Or(it.Close(), err)
-	}
-	return value, it, nil
+	before, frozen := si.freeze()
+	return &indexEpoch{began: time.Now(), frozen: frozen, before: before, records: map[row.StorageID]changeRecords{}}
 }
 
 // epochDue returns when the present epoch is to be followed, or false if there is none.
@@ -322,4 +285,23 @@ func (si *Indexes) watch(entries []entry) (_ *entryWatch, end func()) {
 		defer log.Unlock()
 		log.watches = slices.DeleteFunc(log.watches, func(other *entryWatch) bool { return other == w })
 	}
+}
+
+// NoteFiles implements IndexHooks.
+func (si *Indexes) NoteFiles(t *table, overwritten int64) {
+	log, missed, now := &si.changes, overwritten, si.tables.Load()
+	log.Lock()
+	defer log.Unlock()
+	if log.epoch != nil { // It would not find these rows if its later writes replace them.
+		missed++
+	}
+	for _, watch := range log.watches { // The files may have any entry of the table.
+		watched := len(watch.unwritten)
+		maps.DeleteFunc(watch.unwritten, func(key string, _ bool) bool {
+			x := now.indexes[keys.TableOf([]byte(key))]
+			return x != nil && x.Table == t.id
+		})
+		missed += int64(watched - len(watch.unwritten))
+	}
+	si.NoteMissed(t, missed)
 }

@@ -30,7 +30,7 @@ type termMerge struct {
 }
 
 // hasManyTerms reports whether a row may have many entries.
-func (x *index) hasManyTerms() bool {
+func hasManyTerms(x *index) bool {
 	return x.Values != nil && x.OnlyValue == nil && !x.ReadsRows
 }
 
@@ -46,7 +46,7 @@ func (s *indexSweep) nextEntries(x *index, from []byte, m *termMerge) (entries [
 		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, it.Close()) }()
-	if !x.hasManyTerms() {
+	if !hasManyTerms(x) {
 		for ok := it.First(); ok && len(entries) < walkEntries; ok = it.Next() {
 			entries = append(entries, entry{bytes.Clone(it.Key()), bytes.Clone(it.Value())})
 		}

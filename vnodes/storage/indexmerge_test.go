@@ -70,7 +70,7 @@ func TestWalksOfManyTermsTakeTurnsAndSurviveARestart(t *testing.T) {
 		defer must(fault.Enable("storage/entry-looked", func() error {
 			merges := 0
 			for _, x := range s.tables.Load().indexes {
-				merges += min(len(x.walk.merge.heads), 1)
+				merges += min(len(walkOf(x).merge.heads), 1)
 			}
 			if merges > 1 {
 				t.Errorf("%d merges at once", merges)

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -75,7 +76,7 @@ func (m *matcher) lost() bool {
 
 // inDoubt reports whether what was read may be lost. Entries stay when their rows change, so it is in the partitions that they led to; without entries it may be anywhere.
 func (m *matcher) inDoubt(d *inDoubt) bool {
-	return m == nil || !m.walks || slices.ContainsFunc(m.slots, func(s uint16) bool { return d.slots[s].word.Load()&doubtMask != 0 })
+	return m == nil || !m.walks || slices.ContainsFunc(m.slots, d.has)
 }
 
 // passes reports whether a row has the value.
@@ -168,7 +169,7 @@ func (r *reader) takeEntry(t *table, key, place []byte, cold bool) (size int, do
 	}
 	if err == nil && r.match.found == found {
 		if r.match.doubt(key, nil); r.indexes != nil {
-			r.indexes.sweepBehind(r.match)
+			r.match.sweepBehind(r.indexes)
 		}
 	}
 	return r.allowance.bytes - before, r.stopped, err
@@ -219,5 +220,33 @@ func (r *reader) confine() {
 		n := len(r.prefix) + 1
 		m.room = keys.AppendPrefixEnd(append(append(m.room[:0], r.prefix...), keys.MarkerHeader), r.prefix)
 		r.disk.it.SetBounds(m.room[:n], m.room[n:])
+	}
+}
+
+// maxStaleEntries bounds the entries that one read doubts. Others are met again.
+const maxStaleEntries = 4096
+
+// staleHandover is the least number of entries that a read hands over before its page ends.
+var staleHandover = sizes.Vary("storage.staleHandover", 32, 1)
+
+// doubt notes an entry that may be stale.
+func (m *matcher) doubt(key, value []byte) {
+	if len(m.stale) < maxStaleEntries {
+		m.stale = append(m.stale, entry{bytes.Clone(key), bytes.Clone(value)})
+	}
+}
+
+// sweepSoon leaves what a read has doubted to the cleaner. m may be nil.
+func (m *matcher) sweepSoon(to IndexHooks) {
+	if m != nil && len(m.stale) > 0 {
+		to.SweepSoon(m.index, m.stale)
+		m.stale = nil
+	}
+}
+
+// sweepBehind lets an idle cleaner begin while a read goes on, so that it finds the read's rows still cached.
+func (m *matcher) sweepBehind(to IndexHooks) {
+	if len(m.stale) >= staleHandover && to.IsIdle() {
+		m.sweepSoon(to)
 	}
 }

@@ -70,7 +70,7 @@ func (t *rowTurns) end(turn *rowTurn) {
 
 // readingRows returns a table's indexes with ReadsRows.
 func (s *tableSet) readingRows(id row.StorageID) (list []*index) {
-	if indexes := s.kinds.get(id).indexes.Load(); indexes != nil {
+	if indexes := s.get(id).indexes.Load(); indexes != nil {
 		for _, x := range *indexes {
 			if x.ReadsRows {
 				list = append(list, x)
@@ -81,7 +81,7 @@ func (s *tableSet) readingRows(id row.StorageID) (list []*index) {
 }
 
 // readRows adds the entries of indexes with ReadsRows to a write. The caller calls endReads, also after an error.
-func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
+func (e *Store) readRows(w *write, ms []row.Mutation) (err error) {
 	if !w.indexed {
 		return nil
 	}
@@ -97,12 +97,12 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 	if list == nil {
 		return nil
 	}
-	si.turns.await(&w.turn)
+	e.turns.await(&w.turn)
 	compare := func(a, b *row.Mutation) int {
 		return cmp.Or(cmp.Compare(a.Storage, b.Storage), cmp.Compare(a.Token, b.Token), bytes.Compare(a.Key, b.Key))
 	}
 	slices.SortFunc(list, compare)
-	r := rowIndexer{owner: si, w: w, shared: si.openAscending(si.db, w.tables.kinds.get(list[0].Storage), len(list))}
+	r := rowIndexer{owner: e, w: w, shared: e.openAscending(e.db, w.tables.get(list[0].Storage), len(list))}
 	defer r.shared.close()
 	for same := 0; len(list) > 0 && err == nil; list = list[same:] {
 		for same = 1; same < len(list) && compare(list[0], list[same]) == 0; {
@@ -120,7 +120,7 @@ func (si *Indexes) readRows(w *write, ms []row.Mutation) (err error) {
 
 // rowIndexer adds the entries of one partition after the other.
 type rowIndexer struct {
-	owner   *Indexes
+	owner   *Store
 	w       *write
 	shared  *ascending // may be nil
 	m       *row.Mutation
@@ -172,9 +172,9 @@ func (r *rowIndexer) addPartition() (err error) {
 // each reads the stored rows of a slice, and returns the header of their partition. Both are valid until the next call.
 func (r *rowIndexer) each(rows storeapi.Slice, take func(clustering []byte, v row.View)) (header row.Header, err error) {
 	spec := storeapi.ReadSpec{Storage: r.m.Storage, Token: r.m.Token, Key: r.m.Key, Slices: []storeapi.Slice{rows}, Clip: true}
-	t := r.w.tables.kinds.get(spec.Storage)
+	t := r.w.tables.get(spec.Storage)
 	for header = row.EmptyHeader; ; {
-		r.page, _, err = r.owner.rows.readWhole(context.Background(), r.shared.or(r.owner.db, t, rows), t, &spec, r.page)
+		r.page, _, err = r.owner.readWhole(context.Background(), r.shared.or(r.owner.db, t, rows), t, &spec, r.page)
 		if err != nil {
 			return header, err
 		}
@@ -210,4 +210,18 @@ func (r *rowIndexer) add(clustering []byte, before, merged row.View, storedDelet
 			}
 		}
 	}
+}
+
+// entriesOf visits the entries that a write of some mutations would have. Key and value are valid during the call.
+func (e *Store) entriesOf(tables *tableSet, ms []row.Mutation, visit func(key, value []byte) error) error {
+	w := &write{batch: e.db.NewBatch(keepBatchBuffer), tables: tables}
+	defer w.drop()
+	w.addEntries(tables, ms)
+	err := e.readRows(w, ms)
+	w.endReads(&e.turns)
+	for r := w.batch.Reader(); len(r) > 0 && err == nil; {
+		_, key, value, _, _ := r.Next() // This process has encoded the batch.
+		err = visit(key, value)
+	}
+	return err
 }

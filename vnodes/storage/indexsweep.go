@@ -22,18 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// The sweeper removes the entries of indexes and views that their rows no longer have. Writes (indexfollow.go), reads
-// and walks (indexwalk.go) nominate entries, and findStale decides. INDEXES.md has the design.
-const (
-	// maxStaleReads and maxStaleEntries bound what waits for it: so many reads, with so many entries each. Others are met again.
-	maxStaleReads   = 32
-	maxStaleEntries = 4096
-)
-
 const sweeperJob = "index_sweep"
-
-// staleHandover is the least number of entries that a read hands over before its page ends.
-var staleHandover = sizes.Vary("storage.staleHandover", 32, 1)
 
 // removalsPerBatch bounds the deletions for which writers of indexed tables wait.
 var removalsPerBatch = sizes.Vary("storage.removalsPerBatch", 64, 1)
@@ -45,34 +34,17 @@ var removalsPerPass = sizes.Vary("storage.removalsPerPass", 1024, 8)
 // entryLooked is hit between the sweeper's look at some rows and the removal of their entries.
 var entryLooked = fault.New("storage/entry-looked")
 
-// entry is one of an index or a view.
-type entry struct{ key, value []byte }
-
-// doubt notes an entry that may be stale.
-func (m *matcher) doubt(key, value []byte) {
-	if len(m.stale) < maxStaleEntries {
-		m.stale = append(m.stale, entry{bytes.Clone(key), bytes.Clone(value)})
+// SweepSoon implements IndexHooks.
+func (si *Indexes) SweepSoon(x *index, stale []entry) {
+	select {
+	case si.stale <- doubtedRead{x, stale}:
+	default:
 	}
+	background.Signal(si.met)
 }
 
-// sweepSoon leaves what a read has doubted to the cleaner.
-func (si *Indexes) sweepSoon(m *matcher) {
-	if m != nil && len(m.stale) > 0 {
-		select {
-		case si.stale <- m:
-		default:
-		}
-		background.Signal(si.met)
-	}
-}
-
-// sweepBehind lets an idle cleaner begin while a read goes on, so that it finds the read's rows still cached.
-func (si *Indexes) sweepBehind(m *matcher) {
-	if len(m.stale) >= staleHandover && len(si.stale) == 0 {
-		si.sweepSoon(&matcher{index: m.index, stale: m.stale})
-		m.stale = nil
-	}
-}
+// IsIdle implements IndexHooks.
+func (si *Indexes) IsIdle() bool { return len(si.stale) == 0 }
 
 // cleaner returns the job that removes the stale entries which reads have met. These never wait for an epoch or a walk.
 func (si *Indexes) cleaner() background.Job {
@@ -166,7 +138,7 @@ func (s *indexSweep) removeStale(id row.StorageID, entries []entry) error {
 		s.noteMissedBy(x, int64(len(entries)))
 		return nil
 	}
-	_, err := s.findStale(x, tables.kinds.get(x.Table), entries, true)
+	_, err := s.findStale(x, tables.get(x.Table), entries, true)
 	return err
 }
 
@@ -201,7 +173,7 @@ func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool)
 	// A row may have thousands of entries, so it is read once for all of them.
 	sameRow := func(a, b entry) bool { return bytes.Equal(x.origin(a), x.origin(b)) }
 	rows := slices.CompactFunc(slices.Clone(entries), sameRow)
-	found, r := matcher{walks: true}, &rowReader{ctx: s.ctx, from: s.db, core: s.engineCore, t: t}
+	found, r := staleEntries{}, s.newRowReader(s.ctx, s.db, t)
 	r.shared = s.openAscending(s.db, t, len(rows))
 	err := s.eachRow(x, r, rows, func(first entry) error {
 		n := 1
@@ -217,7 +189,7 @@ func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool)
 	if err != nil || !remove || len(found.stale) == 0 || entryLooked.Hit() != nil {
 		return len(found.stale), err
 	}
-	if found.inDoubt(&s.doubt) { // no read may show a write that can still be lost, by the absence of an entry
+	if slices.ContainsFunc(found.slots, s.doubt.has) { // no read may show a write that can still be lost, by the absence of an entry
 		err = s.awaitSync()
 	}
 	for some := range slices.Chunk(found.stale, removalsPerBatch) {
@@ -229,17 +201,23 @@ func (s *indexSweep) findStale(x *index, t *table, entries []entry, remove bool)
 	return len(found.stale), err
 }
 
+// staleEntries are the entries that their rows lack, and the slots of those rows' partitions.
+type staleEntries struct {
+	stale []entry
+	slots []uint16
+}
+
 func compareKeys(a, b entry) int { return bytes.Compare(a.key, b.key) }
 
 // checkRow adds those of some entries to found that the row which r has located lacks.
-func (s *indexSweep) checkRow(x *index, r *rowReader, entries []entry, found *matcher) error {
+func (s *indexSweep) checkRow(x *index, r *rowReader, entries []entry, found *staleEntries) error {
 	for slot := doubtSlot(r.t.id, r.at.Token); ; {
-		before := s.doubt.glance(&s.doubt.slots[slot].word)
-		stale, err := x.lacking(r, entries)
+		before := s.doubt.glanceAt(slot)
+		stale, err := lacking(x, r, entries)
 		if len(stale) == 0 || err != nil {
 			return err
 		}
-		if before.sawAll(&s.doubt) {
+		if before.sawAll() {
 			found.stale, found.slots = append(found.stale, stale...), append(found.slots, slot)
 			return nil
 		}
@@ -254,19 +232,8 @@ func (s *indexSweep) awaitSync() (err error) {
 	return err
 }
 
-// origin is where an entry's row lies: its key without table and marker.
-func (x *index) origin(one entry) []byte {
-	if x.Place != nil {
-		return one.value
-	}
-	if x.Vector != nil {
-		return vectors.OriginOf(one.key)
-	}
-	return one.key[keys.Split(one.key)+1:]
-}
-
 // lacking returns those of some entries that the row which r has located lacks. The entries ascend.
-func (x *index) lacking(r *rowReader, entries []entry) (lacking []entry, _ error) {
+func lacking(x *index, r *rowReader, entries []entry) (lacking []entry, _ error) {
 	v, err := r.read(x.Static)
 	if err != nil {
 		return nil, err
@@ -292,9 +259,7 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 	size := len(entries) * len(entries[0].key)
 	s.space.wrote(size)
 	s.task.Wait(func() { s.pace.await(size) })
-	stripe := &s.hot.stripes[0] // beginRemoval requires any stripe
-	stripe.RLock()
-	defer stripe.RUnlock()
+	defer s.hot.lockAny()()
 	s.changes.Lock()
 	defer s.changes.Unlock()
 	b := s.db.NewBatch()
@@ -304,7 +269,7 @@ func (s *indexSweep) removeUnwritten(x *index, watch *entryWatch, entries []entr
 			continue
 		}
 		if x.Vector != nil {
-			s.vectors.NoteChange(x.vectors)
+			s.Vectors.NoteChange(x.vectors)
 		}
 		pending = append(pending, s.dead.BeginRemoval(one.key)...)
 		_ = b.Delete(one.key, nil) // fails only for indexed batches
@@ -377,4 +342,13 @@ func (s *indexSweep) pass(span storeapi.Slice, backward bool, live int) (stop []
 		stop = span.Start
 	}
 	return stop, it.close()
+}
+
+// maxStaleReads bounds the reads whose doubted entries wait for the cleaner. Others are met again.
+const maxStaleReads = 32
+
+// doubtedRead is the entries that a read has doubted.
+type doubtedRead struct {
+	index *index
+	stale []entry
 }

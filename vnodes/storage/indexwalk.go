@@ -14,7 +14,6 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -26,7 +25,6 @@ import (
 //	name    | "walk/" | index u32 BE |
 //	value   | version u8 = 1 | missed changes u64 BE | since, unix seconds u64 BE | the key at which a walk goes on |
 const (
-	walkPrefix     = "walk/"
 	walkVersion    = 1
 	walkFixedBytes = 17
 
@@ -37,8 +35,6 @@ const (
 	// An index has about one entry for storedEntryBytes of its SSTables, and unflushedEntries more.
 	storedEntryBytes = 16
 	unflushedEntries = 4096
-	// missedMany stands for an unknown, large number of changes.
-	missedMany = 1 << 32
 )
 
 // walkEntries is how many entries one step of a walk or an audit checks.
@@ -54,19 +50,15 @@ type indexWalk struct {
 	following bool // the table was written to, so a crash may lose an epoch
 }
 
-func walkKey(id row.StorageID) []byte {
-	return binary.BigEndian.AppendUint32(keys.AppendSystem(nil, keys.SpaceEngine, walkPrefix), uint32(id))
-}
-
-// noteMissed counts changes of a table that may have left stale entries, and are in no epoch.
-func (si *Indexes) noteMissed(t *table, changes int64) {
+// NoteMissed implements IndexHooks. Such changes are in no epoch.
+func (si *Indexes) NoteMissed(t *table, changes int64) {
 	for _, x := range t.indexList() {
 		si.noteMissedBy(x, changes)
 	}
 }
 
 func (si *Indexes) noteMissedBy(x *index, changes int64) {
-	if now := x.walk.missed.Add(changes); bits.Len64(uint64(now)) > bits.Len64(uint64(now-changes)) { // it has doubled
+	if now := walkOf(x).missed.Add(changes); bits.Len64(uint64(now)) > bits.Len64(uint64(now-changes)) { // it has doubled
 		si.lookForWalks()
 	}
 }
@@ -79,7 +71,7 @@ func (si *Indexes) lookForWalks() {
 // loadWalk reads an index's state, once. An index without a state gets one walk, for what its build or an older release
 // has left.
 func (si *Indexes) loadWalk(x *index) error {
-	w := &x.walk
+	w := walkOf(x)
 	if w.loaded {
 		return nil
 	}
@@ -106,14 +98,14 @@ func (si *Indexes) saveWalk(x *index) error {
 	if si.still || si.space.admit() != nil {
 		return nil
 	}
-	missed := x.walk.missed.Load()
-	if x.walk.following {
+	missed := walkOf(x).missed.Load()
+	if walkOf(x).following {
 		missed++
 	}
 	value := binary.BigEndian.AppendUint64([]byte{walkVersion}, uint64(missed))
-	value = binary.BigEndian.AppendUint64(value, uint64(x.walk.since.Unix()))
+	value = binary.BigEndian.AppendUint64(value, uint64(walkOf(x).since.Unix()))
 	b := si.db.NewBatch()
-	_ = b.Set(walkKey(x.ID), append(value, x.walk.from...), nil) // fails only for indexed batches
+	_ = b.Set(walkKey(x.ID), append(value, walkOf(x).from...), nil) // fails only for indexed batches
 	if err := errors.Join(si.applyBuilt(&x.gone, b), b.Close()); !errors.Is(err, storeapi.ErrDropped) {
 		return err
 	}
@@ -122,19 +114,19 @@ func (si *Indexes) saveWalk(x *index) error {
 
 // beginFollowing makes sure that a walk follows a crash.
 func (si *Indexes) beginFollowing(x *index) error {
-	if err := si.loadWalk(x); err != nil || x.walk.following {
+	if err := si.loadWalk(x); err != nil || walkOf(x).following {
 		return err
 	}
-	x.walk.following = true
+	walkOf(x).following = true
 	return si.saveWalk(x)
 }
 
-// close saves what is left to do. REQUIRES: writers and the sweeper have ended.
-func (si *Indexes) close() (err error) {
+// Close implements IndexHooks.
+func (si *Indexes) Close() (err error) {
 	tables := si.tables.Load()
 	if epoch := si.takeEpoch(); epoch != nil {
 		for id, records := range epoch.records {
-			if t := tables.kinds.get(id); t != nil {
+			if t := tables.get(id); t != nil {
 				si.abandon(t, records)
 			}
 		}
@@ -142,7 +134,7 @@ func (si *Indexes) close() (err error) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(tables.indexes)) {
 		if x := tables.indexes[id]; si.failed.Load() == nil && si.loadWalk(x) == nil {
-			x.walk.following = false
+			walkOf(x).following = false
 			err = errors.Join(err, si.saveWalk(x))
 		}
 	}
@@ -163,17 +155,17 @@ func (s *indexSweep) walkSome() (pause time.Duration, failed error) {
 	indexes := s.tables.Load().indexes
 	var merging *index
 	for _, x := range indexes {
-		if len(x.walk.merge.heads) > 0 {
+		if len(walkOf(x).merge.heads) > 0 {
 			merging = x
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(indexes)) {
 		x := indexes[id]
-		if x.hasManyTerms() && merging != nil && merging != x {
+		if hasManyTerms(x) && merging != nil && merging != x {
 			continue
 		}
 		wait, err := s.walkIfDue(x)
-		if len(x.walk.merge.heads) > 0 {
+		if len(walkOf(x).merge.heads) > 0 {
 			merging = x
 		} else if merging == x {
 			merging, wait = nil, 0 // an index that was skipped may be due
@@ -187,7 +179,7 @@ func (s *indexSweep) walkSome() (pause time.Duration, failed error) {
 }
 
 func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
-	w := &x.walk
+	w := walkOf(x)
 	if err := s.loadWalk(x); err != nil || s.still || w.from == nil && w.missed.Load() == 0 {
 		return walkEvery, err
 	}
@@ -221,3 +213,5 @@ func (s *indexSweep) walkIfDue(x *index) (pause time.Duration, err error) {
 	}
 	return 0, s.saveWalk(x)
 }
+
+func walkOf(x *index) *indexWalk { return stateIn[indexWalk](&x.sweeper) }

@@ -71,7 +71,7 @@ func tableSlot(id row.StorageID) uint16 { return doubtSlots + uint16(id%tableSlo
 
 // inTable reports whether a table may have a write that is not durable.
 func (d *inDoubt) inTable(id row.StorageID) bool {
-	return d.slots[tableSlot(id)].word.Load()&doubtMask != 0
+	return d.has(tableSlot(id))
 }
 
 // begin counts a write's partitions, before it is visible; those in ended are also in slots, and lose their entries in the row cache.
@@ -126,7 +126,7 @@ func (d *inDoubt) holds(spec *storeapi.ReadSpec) bool {
 	if !d.inTable(spec.Storage) {
 		return false
 	}
-	return spec.Key == nil || d.slots[doubtSlot(spec.Storage, spec.Token)].word.Load()&doubtMask != 0
+	return spec.Key == nil || d.has(doubtSlot(spec.Storage, spec.Token))
 }
 
 // shortPage is the size up to which looking at a page's partitions costs much less than a sync.
@@ -139,7 +139,7 @@ func (d *inDoubt) spares(spec *storeapi.ReadSpec, page []byte) bool {
 		return false
 	}
 	settled := func(token vnodes.Token) bool {
-		return d.slots[doubtSlot(spec.Storage, token)].word.Load()&doubtMask == 0
+		return !d.has(doubtSlot(spec.Storage, token))
 	}
 	var r row.PageReader
 	for r.Reset(page); ; {
@@ -183,26 +183,13 @@ func (d *inDoubt) take() (waiting []chan struct{}) {
 	return waiting
 }
 
-// durable returns once what a page shows survives a power loss, or in SyncPeriodic the end of the process. Memory tables and a snapshot's older state promise nothing less: their
-// reads wait only for what is in doubt now.
-func (e *engineCore) durable(ctx context.Context, spec *storeapi.ReadSpec, t *table, found *matcher) error {
-	if t.memory != nil || !e.doubt.holds(spec) || !found.inDoubt(&e.doubt) {
-		return nil
-	}
-	if spec.Local.Unsynced != nil {
-		spec.Local.Unsynced.Defer(e)
-		return nil
-	}
-	e.counts.doubts.Add(1)
-	return e.doubt.await(ctx)
-}
+// has reports whether a slot has a write that is not durable.
+func (d *inDoubt) has(slot uint16) bool { return d.slots[slot].word.Load()&doubtMask != 0 }
 
-// AwaitDurable implements storeapi.Syncer.
-func (e *engineCore) AwaitDurable(ctx context.Context) error {
-	if err := e.enter(); err != nil {
-		return err
-	}
-	defer e.leave()
-	e.counts.doubts.Add(1)
-	return e.awaitPublished(ctx)
-}
+// beginSystem and endSystem enclose the call that gives Pebble a batch with system entries.
+func (d *inDoubt) beginSystem() { d.system.Add(1) }
+func (d *inDoubt) endSystem()   { d.system.Add(doubtAge - 1) }
+
+// beginIndexed and endIndexed do so for the entries of indexes.
+func (d *inDoubt) beginIndexed() { d.all.Add(1) }
+func (d *inDoubt) endIndexed()   { d.all.Add(doubtAge - 1) }

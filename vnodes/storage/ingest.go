@@ -32,7 +32,7 @@ var (
 )
 
 // bulkWriteBytes returns how much of a file is written to the commit log at a time.
-func (e *engineCore) bulkWriteBytes() int {
+func (e Transfers) bulkWriteBytes() int {
 	if e.jobs.Scheduler().SyncsAwaited() {
 		return sharedLogBytes
 	}
@@ -45,7 +45,7 @@ func (e *engineCore) bulkWriteBytes() int {
 // Files are checked and staged one by one, and become part of the store together: where the range is being written, that costs a flush each time. Small files, and
 // those of a table with indexes, with blob files or in memory, go the way of writes instead.
 type Ingest struct {
-	e            *Engine
+	e            Transfers
 	ctx          context.Context // see Under
 	id           row.StorageID
 	tokens       vnodes.Range
@@ -57,7 +57,7 @@ type Ingest struct {
 }
 
 // NewIngest begins to take a range that doesn't wrap. A file with fewer than least bytes of keys and rows is not worth a place of its own. Discard it in the end.
-func (e *Engine) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
+func (e Transfers) NewIngest(id row.StorageID, r vnodes.Range, least int) *Ingest {
 	in := &Ingest{e: e, ctx: context.Background(), id: id, tokens: r, least: least}
 	in.lower, in.upper = keys.AppendRangeBounds(nil, nil, id, r)
 	return in
@@ -81,7 +81,7 @@ func (in *Ingest) Add(file []byte) error {
 	}
 	defer e.leave()
 	t, err := e.tables.Load().find(in.id)
-	if err = errors.Join(err, e.space.admit(), e.placement.admit(in.id)); err != nil {
+	if err = errors.Join(err, e.space.admit(), e.admitTable(in.id)); err != nil {
 		return err
 	}
 	c, err := in.check(file)
@@ -94,7 +94,7 @@ func (in *Ingest) Add(file []byte) error {
 	if t.series != nil {
 		return e.applySeriesTable(in.ctx, t.id, c.table)
 	}
-	if c.bytes < in.least || !t.takesFiles() || e.tables.Load().inBlobs[t.id] {
+	if c.bytes < in.least || !takesFiles(t) || e.tables.Load().inBlobs[t.id] {
 		return in.applyTable(c.table)
 	}
 	if c.header != nil && !t.headersLogged.Load() { // a write of one has readers look for headers, now and after a restart
@@ -112,7 +112,7 @@ func (in *Ingest) Add(file []byte) error {
 }
 
 // takesFiles reports whether a table's rows are all that a write leaves in the store.
-func (t *table) takesFiles() bool {
+func takesFiles(t *table) bool {
 	return t.memory == nil && t.series == nil && t.indexes.Load() == nil
 }
 
@@ -197,32 +197,6 @@ func (in *Ingest) applyTable(table []byte) error {
 	return apply()
 }
 
-// ApplyParts writes the results of row.Mutation.Split, as many at a time as Apply accepts, and waits for them.
-func (e *Engine) ApplyParts(parts []row.Mutation) error {
-	return ReserveOf(e).applyParts(storeapi.Growing, parts)
-}
-
-// ApplyHealed is ApplyParts for rows that take the place of damaged ones. They may use a part of the reserve.
-func (r Reserve) ApplyHealed(parts []row.Mutation) error {
-	if err := r.e.space.admitFreeing(eighthsToHeal); err != nil {
-		return err
-	}
-	return r.applyParts(storeapi.Deleting, parts)
-}
-
-func (r Reserve) applyParts(least storeapi.WriteClass, parts []row.Mutation) error {
-	done := make(chan error, 1)
-	for len(parts) > 0 {
-		n := row.Together(parts)
-		r.e.apply(least, parts[:n], nil, nil, func(err error) { done <- err })
-		if err := <-done; err != nil {
-			return err
-		}
-		parts = parts[n:]
-	}
-	return nil
-}
-
 // stage puts an sstable into the store's directory, synced.
 func (in *Ingest) stage(table []byte) error {
 	e := in.e
@@ -262,7 +236,7 @@ func (in *Ingest) Commit() error {
 	}
 	defer e.leave()
 	files := &stagedFiles{e: e, id: in.id, tokens: in.tokens, groups: [][]string{in.staged}, admit: func(t *table) error {
-		if !t.takesFiles() {
+		if !takesFiles(t) {
 			return errIndexed
 		}
 		return nil
@@ -276,7 +250,7 @@ func (in *Ingest) Commit() error {
 
 // stagedFiles is SSTables of one table and its indexes that become part of the store together.
 type stagedFiles struct {
-	e      *Engine
+	e      Transfers
 	id     row.StorageID
 	tokens vnodes.Range
 	groups [][]string // they are ingested in turn; the files of one don't overlap, and the last has the rows
@@ -329,12 +303,7 @@ func (in *Ingest) applyStaged() error {
 // ingest makes files part of the store while nobody else changes a key.
 func (f *stagedFiles) ingest(mayAwaitFlush bool) error {
 	e := f.e
-	e.doubt.beginAll() // the row cache can't follow
-	defer e.doubt.endAll()
-	defer e.flushing.hurry()()
-	defer e.hot.lockAll()() // who has read a key to put it as one value would cover the file's operand; a drop would miss it
-	e.hot.rewrites++
-	defer e.headers.forgetAll()
+	defer e.lockForFiles()()
 	e.order.Lock()   // Writes that have left their stripes are counted once this is taken.
 	e.order.Unlock() //nolint:staticcheck // nothing is done under it
 	e.order.RLock()  // the build of an index that comes from here on waits, and finds these rows
@@ -370,7 +339,7 @@ func (in *Ingest) Discard() {
 }
 
 // DiscardStaged deletes the files that an earlier process staged. REQUIRES: no Ingest is under way.
-func (e *Engine) DiscardStaged() error {
+func (e Transfers) DiscardStaged() error {
 	names, err := e.fs.List(e.dir)
 	for _, name := range names {
 		if strings.HasPrefix(name, stagedPrefix) {
@@ -380,17 +349,28 @@ func (e *Engine) DiscardStaged() error {
 	return err
 }
 
-// Spare is how many bytes more the disk takes before writes are refused; false: its file system doesn't tell.
-func (e *Engine) Spare() (uint64, bool) {
-	return max(e.space.free.Load(), e.space.floor) - e.space.floor, e.space.watched
+// writeInPieces writes a large file under the scheduler.
+func writeInPieces(ctx context.Context, f vfs.File, p []byte) (err error) {
+	task := sched.Begin(ctx)
+	defer task.End()
+	for n := 0; n < len(p) && err == nil; {
+		piece := p[n:min(n+storefile.TableWriteBytes, len(p))]
+		n += len(piece)
+		task.Disk(len(piece))
+		task.Checkpoint()
+		if _, err = f.Write(piece); err == nil && sched.From(ctx).Scheduler().SyncsAwaited() {
+			task.Wait(func() { _, err = f.SyncTo(int64(n)) })
+		}
+	}
+	return err
 }
 
-// FileBytes is what the store's SSTables and blob files take, without its logs; 0 once it is closed.
-func (e *Engine) FileBytes() uint64 {
-	if e.enter() != nil {
-		return 0
+// inSlices returns a function that calls each, and counts that as steps. It fails once ctx has ended.
+func inSlices(ctx context.Context, steps *sched.Steps, each func(key, value []byte) error) func(key, value []byte) error {
+	return func(key, value []byte) error {
+		if err := steps.Add(ctx, 1+len(value)/stepBytes); err != nil {
+			return err
+		}
+		return each(key, value)
 	}
-	defer e.leave()
-	m := e.db.Metrics()
-	return uint64(m.Total().TablesSize) + m.BlobFiles.LiveSize
 }

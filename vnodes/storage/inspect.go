@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -38,6 +39,7 @@ type inspection struct {
 	manifest []byte // the content of the current one
 	firstLog uint64 // older WALs are obsolete
 	fixes    []fix
+	rescue   *rescue // nil outside of a rescue
 }
 
 // fix writes a file again whose content is known.
@@ -47,8 +49,8 @@ type fix struct {
 }
 
 // inspect returns ErrCorrupt if a store is damaged or incomplete, and otherwise what its witness file is to say.
-func inspect(o *Options, p *pebble.Options) (_ witness.Values, err error) {
-	in := &inspection{Options: o, fs: p.FS}
+func inspect(o *Options, p *pebble.Options, r *rescue) (_ witness.Values, err error) {
+	in := &inspection{Options: o, fs: p.FS, rescue: r}
 	if in.names, err = in.fs.List(o.Dir); err != nil {
 		return nil, fmt.Errorf("storage: %w", err)
 	}
@@ -65,7 +67,7 @@ func inspect(o *Options, p *pebble.Options) (_ witness.Values, err error) {
 	if err := in.checkFormat(); err != nil {
 		return nil, err
 	}
-	if o.rescue == nil && slices.Contains(in.names, rescueFile) {
+	if r == nil && slices.Contains(in.names, rescueFile) {
 		return nil, in.corrupt(rescueFile, "shows that a repair was interrupted")
 	}
 	if in.desc, err = pebble.Peek(o.Dir, in.fs); err != nil {
@@ -310,6 +312,25 @@ func (in *inspection) checkOptions(p *pebble.Options) error {
 			}
 			return f.Close()
 		}})
+	}
+	return nil
+}
+
+// refreshManifestCopy makes the copy equal to the current manifest, and deletes all other copies.
+func (in *inspection) refreshManifestCopy() error {
+	if in.CopyManifest = in.CopyManifest || slices.ContainsFunc(in.names, isManifestCopy); !in.CopyManifest {
+		return nil
+	}
+	current := manifestCopyName(in.values.NewestManifest())
+	if b, err := in.read(current); err != nil || !bytes.Equal(b, in.manifest) {
+		if err := storefile.WriteWhole(in.FS, in.path(current), in.manifest); err != nil {
+			return err
+		}
+	}
+	for _, name := range in.names {
+		if isManifestCopy(name) && name != current {
+			_ = in.FS.Remove(in.path(name)) // the next start tries again
+		}
 	}
 	return nil
 }

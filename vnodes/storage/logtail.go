@@ -47,7 +47,7 @@ func (s *syncer) witnessSync() {
 // of an earlier process, only removes them, at its start. The manifest's edit that made them superfluous is synced,
 // and witnessed (guardFS.Remove). A log that comes back in a power loss is an old one, which Pebble removes, or the
 // last, which is empty.
-func (e *Engine) removeLogs() error {
+func (e *Store) removeLogs() error {
 	e.fs.witness.ReleaseLogs()
 	names, err := e.fs.List(e.dir)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -25,7 +27,9 @@ func TestTheStoreFollowsItsMachine(t *testing.T) {
 		e := openTest(t, fs, func(o *Options) { o.Machine = c.machine })
 		apply(t, e, insert(testTable, "k", "a", 1, "v"))
 		check(t, e.db.Flush())
-		normal, most := e.compactionConcurrency(&e.shares)
+		var p pebble.Options
+		e.configure(&p)
+		normal, most := p.CompactionConcurrencyRange()
 		got := fmt.Sprintf("memtable %d, reserve %d, compactions %d-%d", e.memTable>>20, e.space.floor>>20, normal, most)
 		if got != c.want {
 			t.Errorf("%+v with %d MiB free: %s, want %s", c.machine, c.free>>20, got, c.want)

@@ -3,23 +3,11 @@ package storage
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
-
-// The SSTables don't show their levels, the bounds of virtual SSTables or the sequence numbers of ingested ones, so a
-// manifest can't be rebuilt from them. Each manifest is therefore written twice, and Rescue reads the copy. A release
-// that ignores the copy can't outdate it, because every process writes a manifest with a new number.
-const manifestCopyPrefix = "nodedb-copy-"
-
-func manifestCopyName(number uint64) string { return fmt.Sprintf("%s%06d", manifestCopyPrefix, number) }
-
-func isManifestCopy(name string) bool { return strings.HasPrefix(name, manifestCopyPrefix) }
 
 // manifestCopy returns the path of a file's copy, or "" if the file has none.
 func (g *guardFS) manifestCopy(path string) string {
@@ -62,22 +50,3 @@ func (f copiedFile) Sync() error { return errors.Join(f.second.Sync(), f.File.Sy
 
 // Close implements vfs.File.
 func (f copiedFile) Close() error { return errors.Join(f.second.Close(), f.File.Close()) }
-
-// refreshManifestCopy makes the copy equal to the current manifest, and deletes all other copies.
-func (in *inspection) refreshManifestCopy() error {
-	if in.CopyManifest = in.CopyManifest || slices.ContainsFunc(in.names, isManifestCopy); !in.CopyManifest {
-		return nil
-	}
-	current := manifestCopyName(in.values.NewestManifest())
-	if b, err := in.read(current); err != nil || !bytes.Equal(b, in.manifest) {
-		if err := storefile.WriteWhole(in.FS, in.path(current), in.manifest); err != nil {
-			return err
-		}
-	}
-	for _, name := range in.names {
-		if isManifestCopy(name) && name != current {
-			_ = in.FS.Remove(in.path(name)) // the next start tries again
-		}
-	}
-	return nil
-}

@@ -48,7 +48,7 @@ func newMemTable(full *fullKeys) *memTable {
 // applyMemory writes the mutations of memory tables, those of one table atomically.
 func (s *tableSet) applyMemory(ms []row.Mutation) {
 	for i := range ms {
-		if t := s.kinds.get(ms[i].Storage); t != nil && t.memory != nil && !seenBefore(ms, i) {
+		if t := s.get(ms[i].Storage); t != nil && t.memory != nil && !seenBefore(ms, i) {
 			t.memory.apply(ms, t.id)
 		}
 	}
@@ -100,7 +100,7 @@ func (t *memTable) merge(key []byte, header bool, fragment []byte) {
 		panic("storage: a memory table was given an invalid row: " + err.Error())
 	}
 	t.tree.ReplaceOrInsert(memItem{key: key, value: value})
-	if len(value) >= limits.Row || t.full.n.Load() > 0 {
+	if len(value) >= limits.Row || t.full.any() {
 		t.full.learn(xxhash.Sum64(key), len(value))
 	}
 }
@@ -230,4 +230,26 @@ func (c *memCursor) close() error {
 		c.table.mu.RUnlock()
 	}
 	return nil
+}
+
+// lock keeps readers and writers out.
+func (t *memTable) lock() (unlock func()) {
+	t.mu.Lock()
+	return t.mu.Unlock
+}
+
+// rewrite replaces a key's value, if it has one, by what stays of it. REQUIRES: lock.
+func (t *memTable) rewrite(key []byte, stays func(value []byte) ([]byte, error)) (err error) {
+	item, ok := t.tree.Get(memItem{key: key})
+	if !ok {
+		return nil
+	}
+	switch item.value, err = stays(item.value); {
+	case err != nil:
+	case len(item.value) == 0:
+		t.tree.Delete(item)
+	default:
+		t.tree.ReplaceOrInsert(item)
+	}
+	return err
 }

@@ -27,9 +27,8 @@ const (
 
 // Tablespaces is the part of the engine that moves files to their tablespaces, and watches the free space there.
 type Tablespaces struct {
-	part
-	touch     spanToucher
-	fileBytes func() uint64 // Engine.FileBytes
+	*Store
+	placement placement
 
 	failure   atomic.Pointer[moveFailure]
 	moved     atomic.Int64 // bytes
@@ -37,12 +36,9 @@ type Tablespaces struct {
 	blobSizes atomic.Value // map[uint64]uint64: the bytes of each blob file, as they were last listed
 }
 
-func (m *Tablespaces) init(core *engineCore, touch spanToucher, fileBytes func() uint64) {
-	m.engineCore, m.touch, m.fileBytes = core, touch, fileBytes
-}
-
-func (m *Tablespaces) start() {
-	if m.placement.fs != nil {
+func (m *Tablespaces) start(o *Options) {
+	m.show(o.Metrics)
+	if m.placement.fs != nil && !o.Still && !o.scrubbing {
 		m.jobs.Start(background.Job{Name: "tablespace_move", Tick: movePeriod, Wake: m.placement.look, Step: m.moveFiles})
 		m.jobs.Go(m.watchTablespaces)
 	}
@@ -99,7 +95,7 @@ func (m *Tablespaces) storedFiles() ([]storedFile, error) {
 			} else {
 				f.home = l.from(f.mixed.Start).tablespace
 			}
-		} else if tables.kinds.get(id) == nil && tables.indexes[id] == nil {
+		} else if tables.get(id) == nil && tables.indexes[id] == nil {
 			f.home = f.at
 		}
 		list = append(list, f)
@@ -132,7 +128,7 @@ func (m *Tablespaces) storedBlobs(files []pebble.SSTableInfo, located map[string
 				f.bytes = uint64(info.Size())
 			}
 			sizes[number] = f.bytes
-			if l != nil && tables.kinds.get(id) != nil {
+			if l != nil && tables.get(id) != nil {
 				f.home, _ = l.homeOf(&files[i])
 			}
 			list = append(list, f)
@@ -229,7 +225,7 @@ func (m *Tablespaces) roomFor(f *storedFile) error {
 
 func (m *Tablespaces) paceMove(ctx context.Context, bytes int) error {
 	m.moved.Add(int64(bytes))
-	return sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
+	return background.Sleep(ctx, time.Duration(bytes)*time.Second/moveRate)
 }
 
 // watchTablespaces follows their free space. It is apart from the data directory's, which a hung disk must not hide.
@@ -251,11 +247,6 @@ func (m *Tablespaces) watchTablespaces() {
 	}
 }
 
-func (s *spaceGuard) usage(name, dir string) storeapi.TablespaceUsage {
-	free := s.free.Load()
-	return storeapi.TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
-}
-
 // Room returns the tablespaces other than the data directory, without Bytes and Waiting. It touches no disk.
 func (m *Tablespaces) Room() (list []storeapi.TablespaceUsage) {
 	if p := &m.placement; p.fs != nil {
@@ -270,7 +261,7 @@ func (m *Tablespaces) Room() (list []storeapi.TablespaceUsage) {
 func (m *Tablespaces) Usage() []storeapi.TablespaceUsage {
 	list := append([]storeapi.TablespaceUsage{m.space.usage(tablespace.Default, m.fs.PathDir(m.dir))}, m.Room()...)
 	if m.placement.fs == nil {
-		list[0].Bytes = m.fileBytes()
+		list[0].Bytes = m.FileBytes()
 		return list
 	}
 	files, err := m.storedFiles()

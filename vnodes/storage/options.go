@@ -1,22 +1,15 @@
 package storage
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/disk"
@@ -84,6 +77,9 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	if o.ClassOf == nil {
+		o.ClassOf = storeapi.ClassOf
+	}
 	if o.Fatal == nil {
 		o.Fatal = func(err error) { panic(err) }
 	}
@@ -138,7 +134,7 @@ func (c *engineCore) MemTableBytes() int64 { return c.memTable }
 const leastFileBytes = 4 << 10
 
 // pebbleOptions configures Pebble; PERFORMANCE.md has the measurements behind it.
-func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
+func (e *Store) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	shrink := min(max(o.shrink, 1), min(baseFileBytes, baseLevelBytes)/leastFileBytes)
 	p := &pebble.Options{
 		FS:                          fs,
@@ -158,24 +154,14 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		MaxManifestFileSize:         manifestBytes,
 		BytesPerSync:                bytesPerSync,
 		FlushDelayDeleteRange:       flushDelayDeleteRange,
-		CompactionConcurrencyRange:  func() (int, int) { return e.compactionConcurrency(&o.shares) },
 	}
 	for i := range p.Levels {
 		p.Levels[i].BlockSize = blockBytes
 		p.Levels[i].IndexBlockSize = indexBlockBytes
-		p.Levels[i].FilterPolicy = upperFilters{bloomBits, &e.blobs}
 	}
 	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, newContentsCollector, direct.MarkHeaders(keys.EndsWithHeaderMarker))
 	p.Levels[lastLevel].FilterPolicy = bloom.FilterPolicy(bloomBits)
-	p.ApplyCompressionSettings(e.compression.settings)
-	// Rows of one partition share their prefix, yet are no versions of one another: values stay beside their keys.
-	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
-		tables := e.tables.Load()
-		values, end := e.blobs.blobSpan(tables, start, e.placement.span(start, e.compression.span(tables, start)))
-		end = e.suspects.span(start, end)
-		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
-	}
-	p.Experimental.ValueSeparationPolicy = e.blobs.blobPolicy
+	e.hooks.Configure(p)
 	p.TargetFileSizes[0], p.TargetFileSizes[1] = flushFileBytes/shrink, baseFileBytes/shrink
 	p.FlushSplitBytes = baseFileBytes / shrink
 	p.Experimental.L0CompactionConcurrency = 4
@@ -187,15 +173,8 @@ func (e *Engine) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	return p
 }
 
-// compactionConcurrency returns how many compactions run at once: normally, and under load. A rewrite of blob files is
-// long, so it comes on top.
-func (e *Engine) compactionConcurrency(s *hardware.Shares) (normal, most int) {
-	rewrites := min(int(e.blobs.rewriter.running.Load()), 1)
-	return s.Compactions + rewrites, s.MostCompactions + rewrites
-}
-
 // eventListener watches for what must stop the node. Everything else Pebble reports would be noise.
-func (e *Engine) eventListener() *pebble.EventListener {
+func (e *Store) eventListener() *pebble.EventListener {
 	return &pebble.EventListener{
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			_ = e.metDamage(info.Path, info.Details) // Pebble returns its own error
@@ -208,7 +187,7 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			case isCorruption(err):
 				e.fail(fmt.Errorf("%w: background work in %s: %w", storeapi.ErrCorrupt, corruptPath(err, e.dir), err))
 			case storefile.IsNoSpace(err):
-				e.placement.ranOut.Store(time.Now().UnixNano())
+				e.hooks.Tablespaces.RanOut()
 				e.space.ranOut()
 				if !e.fs.opened.Load() { // Pebble opens only once it has flushed the log
 					e.reportNoSpace(err)
@@ -228,27 +207,26 @@ func (e *Engine) eventListener() *pebble.EventListener {
 			e.doubt.flushBegins()
 			e.flushing.begin()
 			e.noteUnflushed((*unflushed).flushBegins)
-			e.blobs.begin(pebble.CompactionInfo{})
+			e.hooks.Blobs.Begin(pebble.CompactionInfo{})
 		},
 		FlushEnd: func(info pebble.FlushInfo) {
 			if info.Err == nil {
 				e.noteUnflushed((*unflushed).flushSucceeded)
 			}
 			e.flushing.running.Store(false)
-			e.wroteFiles()
-			background.Signal(e.blobs.selection.look)
-			background.Signal(e.dropper.flushed)
+			e.hooks.WroteFiles(true)
+			e.pace.changed()
 		},
 		CompactionBegin: func(info pebble.CompactionInfo) {
 			e.manual.begin(info)
-			e.blobs.begin(info)
+			e.hooks.Blobs.Begin(info)
 		},
 		CompactionEnd: func(info pebble.CompactionInfo) {
 			e.manual.end(info)
-			e.wroteFiles()
-			background.Signal(e.blobs.rewriter.look)
+			e.hooks.WroteFiles(false)
+			e.pace.changed()
 		},
-		BlobFileDeleted: func(info pebble.BlobFileDeleteInfo) { e.blobs.rewriter.sizes.Delete(uint64(info.FileNum)) },
+		BlobFileDeleted: func(info pebble.BlobFileDeleteInfo) { e.hooks.Blobs.Deleted(uint64(info.FileNum)) },
 		WriteStallBegin: func(info pebble.WriteStallBeginInfo) {
 			e.counts.stalls.Inc()
 			e.logger.Debug("storage: writes are stalled", "reason", info.Reason)
@@ -256,16 +234,8 @@ func (e *Engine) eventListener() *pebble.EventListener {
 	}
 }
 
-// wroteFiles is called at the end of a flush or compaction, on its goroutine.
-func (e *Engine) wroteFiles() {
-	e.compression.ended()
-	e.placement.ended()
-	e.blobs.end()
-	e.pace.changed()
-}
-
 // pebbleLogger adapts slog to Pebble.
-type pebbleLogger struct{ e *Engine }
+type pebbleLogger struct{ e *Store }
 
 // Infof implements pebble.Logger.
 func (pebbleLogger) Infof(string, ...any) {}
@@ -280,70 +250,5 @@ func (l pebbleLogger) Fatalf(format string, args ...any) {
 	l.e.fail(fmt.Errorf("%w: %s: %s", ErrFailStop, l.e.dir, fmt.Sprintf(format, args...)))
 }
 
-// The format file, one line of text, is written before anything else in the directory:
-//
-//	nodedb storage 1\n
-//
-// It is raised to seriesFormat before the first series table is stored, whose keys older releases would misread, to
-// blobFormat before the first table with blob files, and to longFormat before the first long chunk, or chunk of version 2.
-// rowBlobFormat precedes the first blob file of an ordinary table.
-const (
-	formatFile    = "nodedb-format"
-	formatPrefix  = "nodedb storage "
-	formatVersion = 1
-	seriesFormat  = 2
-	blobFormat    = 3
-	longFormat    = 4
-	rowBlobFormat = 5
-)
-
-// checkFormat refuses a directory of a newer format and marks a new one with ours.
-func checkFormat(fs vfs.FS, dir string) (version int, err error) {
-	path := fs.PathJoin(dir, formatFile)
-	f, err := fs.Open(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return formatVersion, writeFormat(fs, dir, formatVersion)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("storage: %w", err)
-	}
-	text, err := io.ReadAll(io.LimitReader(f, 64))
-	if err := errors.Join(err, f.Close()); err != nil {
-		return 0, fmt.Errorf("storage: read %s: %w", path, err)
-	}
-	return checkVersion(path, text)
-}
-
-// checkVersion reads the text of the format file.
-func checkVersion(path string, text []byte) (int, error) {
-	rest, ok := bytes.CutPrefix(text, []byte(formatPrefix))
-	version, err := strconv.Atoi(strings.TrimSpace(string(rest)))
-	if !ok || err != nil || version < 1 {
-		return 0, fmt.Errorf("%w: %s: expected %q and a number, got %q", storeapi.ErrCorrupt, path, formatPrefix, text)
-	}
-	if version > Format {
-		return 0, fmt.Errorf("%w: %s has format %d, but this binary supports formats up to %d; "+
-			"start the newer binary", ErrTooNew, path, version, Format)
-	}
-	return version, nil
-}
-
-func writeFormat(fs vfs.FS, dir string, version int) error {
-	path := fs.PathJoin(dir, formatFile)
-	temporary := path + ".tmp"
-	f, err := fs.Create(temporary, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return fmt.Errorf("storage: %w", err)
-	}
-	_, err = fmt.Fprintf(f, "%s%d\n", formatPrefix, version)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = fs.Rename(temporary, path)
-	}
-	if err == nil {
-		err = disk.SyncDir(fs, dir)
-	}
-	if err != nil {
-		return fmt.Errorf("storage: write %s: %w", path, err)
-	}
-	return nil
-}
+// lastLevel is Pebble's lowest level.
+const lastLevel = 6

@@ -55,7 +55,7 @@ func paceOf(sublevels int, memory uint64, fastest int64) (rate int64) {
 }
 
 // watchPace sets the pace by how things are, and fits the block cache to the memtables.
-func (e *Engine) watchPace() {
+func (e *Store) watchPace() {
 	var again <-chan time.Time
 	for {
 		select {

@@ -10,7 +10,7 @@ import (
 
 func TestAPanicWhileEncodingRefusesTheWrite(t *testing.T) {
 	budget.TolerateBugs(t)
-	var broken *Engine
+	var broken *Store
 	if err := broken.prepare(new(write), []row.Mutation{{}}); !errors.Is(err, budget.ErrPanic) {
 		t.Errorf("got %v", err)
 	}

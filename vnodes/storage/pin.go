@@ -1,11 +1,17 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/deadrun"
+	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -38,8 +44,8 @@ type pinSource struct {
 var ErrPinLost = errors.New("the snapshot does not have the table's rows")
 
 // NewPin pins some tables on disk, or all for nil. The caller must close it.
-func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
-	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.Moments()}, e.Integrity.Loss()
+func (e *Store) NewPin(ids []row.StorageID) storeapi.Pin {
+	p, loss := &pin{tables: map[row.StorageID]pinnedTable{}, dead: e.dead.Moments()}, e.Loss()
 	set := e.tables.Load()
 	note := func(id row.StorageID, t *table) bool {
 		if t == nil || t.memory != nil || t.series != nil {
@@ -63,10 +69,10 @@ func (e *Engine) NewPin(ids []row.StorageID) storeapi.Pin {
 		return true
 	}
 	for _, id := range ids {
-		note(id, set.kinds.get(id))
+		note(id, set.get(id))
 	}
 	if ids == nil {
-		set.kinds.all(note)
+		set.all(note)
 	}
 	p.headerClock = e.headers.clock.Load()
 	p.Snapshot = &Snapshot{e: e, loss: loss}
@@ -88,3 +94,36 @@ func (p *pin) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]
 
 // Version returns a version for Engine.Changed, which then reports at least what has changed since the pin.
 func (p *pin) Version(id row.StorageID) uint64 { return p.tables[id].version }
+
+// freeze returns the present state, which the caller must close.
+func (e *engineCore) freeze() (source, io.Closer) {
+	glance := e.doubt.glanceAll()
+	now := &pinSource{dead: e.dead.Moments(), headerClock: e.headers.clock.Load()}
+	it, _ := e.db.NewIter(nil) // it fails only for invalid options
+	if now.source = (frozenState{it}); !glance.sawAll() {
+		now.dead = nil // a flush may hide rows from this state, so no dead run may be learnt from it
+	}
+	return now, it
+}
+
+// frozenState is a source that shows what an unused iterator does. Unlike a snapshot, it doesn't keep compactions from
+// dropping deleted data: it only delays the removal of their input files.
+type frozenState struct{ *pebble.Iterator }
+
+func (s frozenState) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
+	return s.Clone(pebble.CloneOptions{IterOptions: o})
+}
+
+func (s frozenState) Get(key []byte) (value []byte, _ io.Closer, err error) {
+	it, err := lend.Iter(s.NewIter(&pebble.IterOptions{UpperBound: append(slices.Clip(key), 0), UseL6Filters: true}))
+	if err != nil {
+		return nil, nil, err
+	}
+	if err = pebble.ErrNotFound; it.SeekPrefixGE(key) {
+		value, err = it.ValueAndErr()
+	}
+	if err != nil {
+		return nil, nil, cmp.Or(it.Close(), err)
+	}
+	return value, it, nil
+}

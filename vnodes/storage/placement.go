@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -59,16 +58,14 @@ type placedSpan struct {
 // tablespace that reports free space.
 const directPause = time.Minute
 
-// open prepares the tablespaces, if the file system has any. REQUIRES: the store is locked.
-func (p *placement) open(o *Options) error {
+// Open implements TablespaceHooks.
+func (p *placement) Open(o *Options) error {
 	if p.fs, _ = o.FS.(*tablespace.FS); p.fs == nil {
 		return nil
 	}
 	p.look, p.guards = make(chan struct{}, 1), map[string]*spaceGuard{}
 	for _, t := range p.fs.Tablespaces() {
-		g := &spaceGuard{fs: o.FS, dir: t.Dir, floor: o.diskFloor()}
-		g.check()
-		p.guards[t.Name] = g
+		p.guards[t.Name] = newSpaceGuard(o.FS, t.Dir, o.diskFloor())
 	}
 	return p.fs.Tidy(o.Dir)
 }
@@ -104,7 +101,7 @@ func (m *Tablespaces) layOut(wanted map[row.StorageID]Placement) *layout {
 	}
 	tables := m.tables.Load()
 	for id, w := range wanted {
-		t, guard := tables.kinds.get(id), m.placement.guards[w.Tablespace]
+		t, guard := tables.get(id), m.placement.guards[w.Tablespace]
 		switch {
 		case t == nil || guard == nil:
 		case w.Before == nil:
@@ -159,12 +156,13 @@ func (l *layout) homeOf(f *pebble.SSTableInfo) (name string, mixed *pebble.KeyRa
 
 // span is told that the caller begins files at a key, which have to end by end; nil: nowhere. It returns the end that
 // also keeps them in one tablespace.
-func (p *placement) span(start, end []byte) []byte {
+func (m *Tablespaces) span(start, end []byte) []byte {
+	p := &m.placement
 	l := p.layout.Load()
 	if l == nil {
 		return end
 	}
-	p.ended()
+	m.ended()
 	s := l.from(start)
 	if s == nil {
 		return end
@@ -174,22 +172,19 @@ func (p *placement) span(start, end []byte) []byte {
 		bound = s.upper
 		p.writing.Store(direct.Job(), s.tablespace)
 	}
-	if end == nil || bytes.Compare(bound, end) < 0 {
-		return bound
-	}
-	return end
+	return earlierEnd(end, bound)
 }
 
 // ended is told that the caller writes no more files of its span.
-func (p *placement) ended() {
-	if p.fs != nil {
-		p.writing.Delete(direct.Job())
+func (m *Tablespaces) ended() {
+	if m.placement.fs != nil {
+		m.placement.writing.Delete(direct.Job())
 	}
 }
 
-// create begins a compaction's SSTable in the tablespace of its span. It returns nil for any other file, and if the
+// Create begins a compaction's SSTable in the tablespace of its span. It returns nil for any other file, and if the
 // tablespace doesn't take it. Flushes always go to the data directory, because writes may wait for them.
-func (p *placement) create(name string, c vfs.DiskWriteCategory) vfs.File {
+func (p *placement) Create(name string, c vfs.DiskWriteCategory) vfs.File {
 	if p.fs == nil || c != "pebble-compaction" || time.Since(time.Unix(0, p.ranOut.Load())) < directPause {
 		return nil
 	}
@@ -201,27 +196,13 @@ func (p *placement) create(name string, c vfs.DiskWriteCategory) vfs.File {
 	return f
 }
 
-// admit refuses a write to a table whose tablespace is full. Its files would otherwise fill the data directory, and stop
-// the writes to all tables.
-func (p *placement) admit(id row.StorageID) error {
-	if l := p.layout.Load(); l != nil && l.guards[id] != nil {
-		return l.guards[id].admit()
+// GuardOf implements TablespaceHooks.
+func (p *placement) GuardOf(id row.StorageID) *spaceGuard {
+	if l := p.layout.Load(); l != nil {
+		return l.guards[id]
 	}
 	return nil
 }
 
-// realPath returns where an SSTable of the store is.
-func (p *placement) realPath(name string) string {
-	if p.fs == nil {
-		return name
-	}
-	return p.fs.Path(name)
-}
-
-// checkPresent returns an error if the disk of a tablespace is not mounted.
-func (p *placement) checkPresent() (err error) {
-	for _, g := range p.guards {
-		err = errors.Join(err, p.fs.CheckPresent(g.dir))
-	}
-	return err
-}
+// RanOut implements TablespaceHooks.
+func (p *placement) RanOut() { p.ranOut.Store(time.Now().UnixNano()) }

@@ -70,7 +70,7 @@ func wantPlaced(t *testing.T, e *Engine, id row.StorageID, dir string) {
 	files := must(e.files())
 	for i := range files {
 		f := &files[i]
-		if path := e.placement.realPath(e.pathOf(f)); keys.TableOf(f.Smallest.UserKey) <= id && id <= keys.TableOf(f.Largest.UserKey) &&
+		if path := e.suspects.realPath(e.pathOf(f)); keys.TableOf(f.Smallest.UserKey) <= id && id <= keys.TableOf(f.Largest.UserKey) &&
 			!strings.HasPrefix(path, dir) {
 			t.Errorf("table %d has keys in %s", id, path)
 		}
@@ -136,7 +136,7 @@ func TestTableMovesThereAndBack(t *testing.T) {
 		if err := tablespace.Attach(fs, "/data", nil); err == nil || !strings.Contains(err.Error(), "/cold/snapshots/s still has") {
 			t.Errorf("removing a tablespace that has a snapshot's files: %v", err)
 		}
-		check(t, e.placement.fs.RemoveAll("/data/snapshots/s"))
+		check(t, e.Tablespaces.placement.fs.RemoveAll("/data/snapshots/s"))
 		if bytesIn(fs, "/cold/snapshots/s") != 0 {
 			t.Error("the snapshot's files are left")
 		}
@@ -172,7 +172,7 @@ func TestOldWindowsMove(t *testing.T) {
 							at < seriesstore.AreaOf(f.Smallest.UserKey) || at > seriesstore.AreaOf(f.Largest.UserKey) {
 							continue
 						}
-						path := e.placement.realPath(e.pathOf(f))
+						path := e.suspects.realPath(e.pathOf(f))
 						if found = true; strings.HasPrefix(path, "/cold") != (window < old) {
 							t.Errorf("desc %t, %d old windows: window %d is in %s", desc, old, window, path)
 						}

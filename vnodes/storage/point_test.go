@@ -42,7 +42,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 	for i := range int64(1000) {
 		apply(t, e, insert(testTable, "k", "", i, "v"))
 	}
-	table := e.tables.Load().kinds.get(testTable)
+	table := e.table(testTable)
 	table.headers.Store(true) // else one row takes no iterator
 	steps := func(points []storeapi.Slice) int {
 		spec := partition(testTable, "k")

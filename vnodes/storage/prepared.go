@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -36,7 +35,7 @@ var (
 
 // preparedRows implements storeapi.PreparedRows.
 type preparedRows struct {
-	e       *Engine
+	e       Transfers
 	ctx     context.Context
 	steps   sched.Steps
 	tables  *tableSet
@@ -54,7 +53,7 @@ type preparedRows struct {
 }
 
 // PrepareRows begins the files of a table. The caller must call Discard. The methods fail once ctx has ended.
-func (e *Engine) PrepareRows(ctx context.Context, id row.StorageID) (storeapi.PreparedRows, error) {
+func (e Transfers) PrepareRows(ctx context.Context, id row.StorageID) (storeapi.PreparedRows, error) {
 	tables := e.tables.Load()
 	t, err := tables.find(id)
 	if err != nil {
@@ -93,20 +92,7 @@ func (p *preparedRows) Add(ms []row.Mutation) (err error) {
 			return err
 		}
 	}
-	return cmp.Or(p.logRowSizes(ms), p.addEntries(ms))
-}
-
-// logRowSizes stores the sizes of large rows, as a write does.
-func (p *preparedRows) logRowSizes(ms []row.Mutation) error {
-	w := &write{batch: p.e.db.NewBatch()}
-	defer w.drop()
-	for i := range ms {
-		w.logRowSize(p.table, ms[i].Token)
-	}
-	if w.batch.Empty() {
-		return nil
-	}
-	return p.e.verdict(p.e.db.Apply(w.batch, pebble.NoSync))
+	return cmp.Or(e.logRowSizes(p.table, ms), p.addEntries(ms))
 }
 
 func (p *preparedRows) addRows(m *row.Mutation, stored lend.Iterator) error {
@@ -117,7 +103,7 @@ func (p *preparedRows) addRows(m *row.Mutation, stored lend.Iterator) error {
 		return errors.New("the parts of a partition have different headers")
 	} else if p.header = append(p.header[:0], m.Header...); !continues && len(m.Header) > 0 {
 		p.overwritten++
-		if err := cmp.Or(p.allowHeaders(), p.addOperand(append(p.key, keys.MarkerHeader), m.Header)); err != nil {
+		if err := cmp.Or(p.e.allowHeaders(p.table), p.addOperand(append(p.key, keys.MarkerHeader), m.Header)); err != nil {
 			return err
 		}
 	}
@@ -140,38 +126,18 @@ func (p *preparedRows) addOperand(key, value []byte) error {
 	return p.rows.add(key, value)
 }
 
-// allowHeaders has readers look for headers, now and after a restart.
-func (p *preparedRows) allowHeaders() error {
-	t := p.table
-	if t.headersLogged.Load() {
-		return nil
-	}
-	t.headers.Store(true)
-	err := p.e.verdict(p.e.db.Set(keys.AppendSystem(nil, keys.SpaceEngine, headersName(t.id)), nil, pebble.Sync))
-	if err == nil {
-		t.headersLogged.Store(true)
-	}
-	return err
-}
-
 // addEntries adds the entries that a write of some mutations would have.
 func (p *preparedRows) addEntries(ms []row.Mutation) error {
 	if p.indexes == nil {
 		return nil
 	}
-	w := &write{batch: p.e.db.NewBatch(keepBatchBuffer), tables: p.tables}
-	defer w.drop()
-	w.addEntries(p.tables, ms)
 	p.steps.End() // The reads have their own task.
-	err := p.e.Indexes.readRows(w, ms)
-	w.endReads(&p.e.Indexes.turns)
-	for r := w.batch.Reader(); len(r) > 0 && err == nil; {
-		_, key, value, _, _ := r.Next() // This process has encoded the batch.
-		if err = p.steps.Add(p.ctx, 1); err == nil && p.sorted.add(key, value) {
-			err = p.writeRun()
+	return p.e.entriesOf(p.tables, ms, func(key, value []byte) error {
+		if err := p.steps.Add(p.ctx, 1); err != nil || !p.sorted.add(key, value) {
+			return err
 		}
-	}
-	return err
+		return p.writeRun()
+	})
 }
 
 func (p *preparedRows) writeRun() error {
@@ -227,21 +193,7 @@ func (p *preparedRows) admit(t *table) error {
 		// A write that has read its rows already reads them again if the set is another (admitAgain).
 		e.tables.CompareAndSwap(now, new(*now))
 	}
-	log, missed := &e.Indexes.changes, p.overwritten
-	log.Lock()
-	defer log.Unlock()
-	if log.epoch != nil { // It would not find these rows if its later writes replace them.
-		missed++
-	}
-	for _, watch := range log.watches { // The files may have any entry of the table.
-		watched := len(watch.unwritten)
-		maps.DeleteFunc(watch.unwritten, func(key string, _ bool) bool {
-			x := now.indexes[keys.TableOf([]byte(key))]
-			return x != nil && x.Table == t.id
-		})
-		missed += int64(watched - len(watch.unwritten))
-	}
-	e.Indexes.noteMissed(t, missed)
+	e.hooks.Indexes.NoteFiles(t, p.overwritten)
 	return nil
 }
 
@@ -293,7 +245,7 @@ func (f *preparedFiles) add(key, value []byte) error {
 
 func (f *preparedFiles) beginFile() error {
 	p, e := f.owner, f.owner.e
-	if err := errors.Join(e.space.admit(), e.placement.admit(p.table.id)); err != nil {
+	if err := errors.Join(e.space.admit(), e.admitTable(p.table.id)); err != nil {
 		return err
 	}
 	path := e.fs.PathJoin(e.dir, fmt.Sprintf("%srows-%d", stagedPrefix, e.preparedFiles.Add(1)))

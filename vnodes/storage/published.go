@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"context"
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -24,33 +23,38 @@ func (d *inDoubt) flushBegins() {
 
 // glance is what a reader notes before it opens anything of Pebble.
 type glance struct {
+	of        *inDoubt
 	word      *atomic.Uint64
 	was       uint64
 	published uint64
 }
 
 func (d *inDoubt) glance(word *atomic.Uint64) glance {
-	return glance{word, word.Load(), d.published.Load()}
+	return glance{d, word, word.Load(), d.published.Load()}
 }
 
-// wordOf is the word of what a read looks at.
-func (d *inDoubt) wordOf(spec *storeapi.ReadSpec) *atomic.Uint64 {
+// glanceFor precedes a read.
+func (d *inDoubt) glanceFor(spec *storeapi.ReadSpec) glance {
 	if spec.Key == nil {
-		return &d.all
+		return d.glanceAll()
 	}
-	return &d.slots[doubtSlot(spec.Storage, spec.Token)].word
+	return d.glanceAt(doubtSlot(spec.Storage, spec.Token))
 }
+
+// glanceSystem precedes a read of system entries.
+func (d *inDoubt) glanceSystem() glance { return d.glance(&d.system) }
+
+// atRest reports whether nothing was in doubt at the glance.
+func (g *glance) atRest() bool { return g.was&doubtMask == 0 }
+
+// unchanged reports whether no write was in doubt at the glance, and none has begun since.
+func (g *glance) unchanged() bool { return g.atRest() && g.word.Load() == g.was }
 
 // sawAll reports whether no flush can have hidden anything from who read since the glance.
-func (g *glance) sawAll(d *inDoubt) bool {
-	return d.flushes.Load() == g.published || g.was&doubtMask == 0 && g.word.Load() == g.was
+func (g *glance) sawAll() bool {
+	return g.of.flushes.Load() == g.published || g.unchanged()
 }
 
-// awaitPublished returns once all flushes that have begun are published.
-func (e *engineCore) awaitPublished(ctx context.Context) error {
-	err := e.doubt.await(ctx)
-	if f := e.failed.Load(); f != nil {
-		return *f
-	}
-	return err
-}
+// glanceAll precedes a read of any partitions, and glanceAt that of one.
+func (d *inDoubt) glanceAll() glance           { return d.glance(&d.all) }
+func (d *inDoubt) glanceAt(slot uint16) glance { return d.glance(&d.slots[slot].word) }

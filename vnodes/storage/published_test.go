@@ -44,13 +44,13 @@ func TestReadsWaitForAFlushToBePublished(t *testing.T) {
 			t.Errorf("%s: a partition at rest waited", name)
 		}
 		e.doubt.begin(slots, nil)
-		e.doubt.system.Add(1)
+		e.doubt.beginSystem()
 		read()
 		if n := e.doubt.published.Load(); n != begun {
 			t.Errorf("%s: read while flush %d had not been published, but %d", name, begun, n)
 		}
 		e.doubt.end(slots)
-		e.doubt.system.Add(doubtAge - 1)
+		e.doubt.endSystem()
 	}
 	check(t, e.Close())
 }

@@ -5,7 +5,7 @@ const rampMemTables = 3
 
 // memTableRamp is the part that flushes Pebble's first, small memtables early.
 type memTableRamp struct {
-	part
+	*engineCore
 	rotated chan struct{} // there is a new memtable, capacity 1
 }
 

@@ -43,23 +43,23 @@ var maxPooledReader = sizes.Vary("storage.maxPooledReader", 1<<20, 64)
 // A page shows only what is durable, as the mode has it, when Read returns.
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrLost, ErrDamaged, any other ErrCorrupt (the engine has stopped), ctx.Err().
-func (e *Engine) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+func (e *Store) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	buffers.Spoil(slices.Clip(buf)) // the caller is done with its last page
-	since := e.Integrity.Loss()
+	since := e.Loss()
 	page, err := e.readStored(ctx, spec, buf)
 	return e.ifWhole(since, spec, page, err)
 }
 
 // readStored is Read without regard to lost spans.
-func (e *Engine) readStored(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+func (e *Store) readStored(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if spec.Among != nil {
-		return e.Indexes.readView(ctx, spec, buf)
+		return e.readView(ctx, spec, buf)
 	}
 	if spec.Nearest != nil {
 		return e.Vectors.ReadNearest(ctx, spec, buf)
 	}
 	if spec.Samples != 0 && e.series.hasSamples(spec) {
-		return e.readSamples(ctx, spec, buf)
+		return e.hooks.ReadSamples(ctx, spec, buf)
 	}
 	look, ok := e.look(spec)
 	if !ok || !look.atRest() {
@@ -88,7 +88,7 @@ type getter interface {
 	Get(key []byte) (value []byte, closer io.Closer, err error)
 }
 
-func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+func (e *Store) read(ctx context.Context, from source, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec,
 			err = e.durable(ctx, spec, t, found)
 		}
 	}
-	e.Indexes.sweepSoon(found) // also after a timeout, or the next try would meet the same entries
+	found.sweepSoon(e.hooks.Indexes) // also after a timeout, or the next try would meet the same entries
 	if f := e.failed.Load(); f != nil {
 		return nil, *f // what was read may be from files that never were
 	}
@@ -121,21 +121,21 @@ func (e *Engine) read(ctx context.Context, from source, spec *storeapi.ReadSpec,
 }
 
 // readWhole reads again where a flush may have hidden from the page what was visible (published.go). found is what an index led to; nil: none did.
-func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
+func (e *Store) readWhole(ctx context.Context, from source, t *table, spec *storeapi.ReadSpec, buf []byte) (page []byte, found *matcher, err error) {
 	for {
-		before := e.doubt.glance(e.doubt.wordOf(spec))
+		before := e.doubt.glanceFor(spec)
 		r := readers.Get().(*reader)
-		r.disk.blobs, r.inBlobs = &e.blobs, e.tables.Load().inBlobs[t.id]
+		r.disk.blobs, r.inBlobs = &e.engineCore, e.tables.Load().inBlobs[t.id]
 		if from == e.db {
 			r.direct = e.direct
 		}
 		r.dead.view = e.viewDead(from, t.id)
-		r.core, r.indexes = &e.engineCore, &e.Indexes
+		r.core, r.indexes = &e.engineCore, e.hooks.Indexes
 		page, err = r.read(ctx, from, t, spec, buf)
 		e.counts.addHeaderCost(r.cost)
 		e.counts.entries.Add(uint64(r.work))
 		if r.largeRows > 0 && !spec.Scans() {
-			e.blobs.creditReads(t, r.largeRows)
+			e.hooks.Blobs.NoteReads(t, r.largeRows)
 		}
 		if found = r.match; r.dead.inDoubt {
 			found = &matcher{} // as in a search, the page doesn't show which partitions were read
@@ -147,7 +147,7 @@ func (e *Engine) readWhole(ctx context.Context, from source, t *table, spec *sto
 			}
 			continue
 		}
-		if err != nil || before.sawAll(&e.doubt) {
+		if err != nil || before.sawAll() {
 			return page, found, err
 		}
 		if err = e.awaitPublished(ctx); err != nil {
@@ -180,7 +180,7 @@ type reader struct {
 
 	purgeHere row.Purge // what purge points to if the horizon depends on the partition
 
-	indexes *Indexes       // takes the stale entries of a read by an index; may be nil
+	indexes IndexHooks     // takes the stale entries of a read by an index; may be nil
 	direct  *direct.Reader // nil: the source reads single rows too
 	inBlobs bool           // the table has blob files, which only disk reads past the block cache
 

@@ -27,8 +27,8 @@ func isInaccessible(err error) bool {
 }
 
 // eachReadable visits the entries of all sound blocks of an SSTable's file, in key order.
-func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(direct.Entry)) (direct.Remains, error) {
-	file, err := e.fs.Open(e.pathOf(f))
+func (in *Integrity) eachReadable(ctx context.Context, f *pebble.SSTableInfo, visit func(direct.Entry)) (direct.Remains, error) {
+	file, err := in.fs.Open(in.pathOf(f))
 	if isInaccessible(err) {
 		return direct.Remains{}, err
 	} else if err != nil {
@@ -36,18 +36,18 @@ func (e *engineCore) eachReadable(ctx context.Context, f *pebble.SSTableInfo, vi
 	}
 	defer func() { _ = file.Close() }() // it was only read
 
-	r, err := e.openFile(ctx, new(sched.Task), e.pathOf(f)) // the caller may hold the stripes
+	r, err := in.openFile(ctx, new(sched.Task), in.pathOf(f)) // the caller may hold the stripes
 	if isInaccessible(err) {
 		return direct.Remains{}, err
 	} else if err == nil {
 		defer func() { _ = r.Close() }() // likewise
 	}
-	return e.direct.ReadRemains(ctx, file, r, visit)
+	return in.direct.ReadRemains(ctx, file, r, visit)
 }
 
 // blobRemains opens a damaged blob file. The result is nil if nothing of the file is left.
-func (e *engineCore) blobRemains(number uint64) (*direct.BlobRemains, error) {
-	file, err := e.fs.FS.Open(e.blobPath(number))
+func (in *Integrity) blobRemains(number uint64) (*direct.BlobRemains, error) {
+	file, err := in.fs.FS.Open(in.blobPath(number))
 	if isInaccessible(err) {
 		return nil, err
 	} else if err != nil {
@@ -65,27 +65,6 @@ type entryFilter func(*direct.Entry) bool
 
 func everyEntry(*direct.Entry) bool { return true }
 
-// openReadable takes the unreadable entries out of a store that no node uses, and opens it for reads. It calls found
-// before it changes a file.
-func openReadable(ctx context.Context, o Options, needed entryFilter, found func([]Damage) error) (*Engine, error) {
-	e, err := OpenToScrub(o)
-	if err != nil {
-		return nil, err
-	}
-	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
-	if err == nil {
-		err = found(so.Damage)
-	}
-	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], needed)
-	}
-	if err := errors.Join(err, e.Close()); err != nil {
-		return nil, err
-	}
-	o.Still, o.Heal, o.Fatal = true, true, func(error) {}
-	return Open(o)
-}
-
 // dropUnreadable replaces a damaged SSTable by a file with its readable entries. The readable values of a damaged blob
 // file move to the SSTables that refer to them. The store must be opened again before Pebble reads these files.
 func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, needed entryFilter) error {
@@ -100,7 +79,7 @@ func (in *Integrity) dropUnreadable(ctx context.Context, d *Damage, needed entry
 		return err
 	}
 	defer values.Close()
-	_, files, err := in.blobs.referrers([]Damage{*d})
+	_, files, err := in.referrers([]Damage{*d})
 	for i := 0; err == nil && i < len(files); i++ {
 		numbers := blobsOf(&files[i])
 		err = in.replaceFile(ctx, &files[i], func(e *direct.Entry) (keep bool) {
@@ -155,22 +134,4 @@ func (in *Integrity) replaceFile(ctx context.Context, f *pebble.SSTableInfo, edi
 		return err
 	}
 	return disk.SyncDir(fs, in.dir)
-}
-
-// largeBlock is the size from which on a blockChecker verifies a read.
-const largeBlock = 64 << 10
-
-// blockChecker verifies large blocks before Pebble does. After a wrong checksum, Pebble 2.1.7 computes it 300,000 more
-// times in search of a flipped bit, which takes minutes for a megabyte. REQUIRES: each large read is of one whole block.
-type blockChecker struct{ vfs.File }
-
-// ReadAt implements vfs.File.
-func (f blockChecker) ReadAt(p []byte, offset int64) (int, error) {
-	if len(p) < largeBlock || !direct.Enabled() {
-		return f.File.ReadAt(p, offset)
-	}
-	if err := direct.ReadChecked(f.File, p, offset); err != nil {
-		return 0, err
-	}
-	return len(p), nil
 }

@@ -198,3 +198,5 @@ func (r *reader) useHorizonOfPartition() {
 		r.purge = &r.purgeHere
 	}
 }
+
+func deletes(h *row.Header) bool { return h.Deletion != row.NoDeletion || len(h.Ranges) > 0 }

@@ -38,7 +38,7 @@ func (in *Integrity) RequireRecheck(tables ...row.StorageID) error {
 	}
 	in.rechecks.mu.Lock()
 	defer in.rechecks.mu.Unlock()
-	if err := in.store.PutSystem(pairs...); err != nil {
+	if err := in.PutSystem(pairs...); err != nil {
 		return err
 	}
 	return in.planRechecks()
@@ -46,7 +46,7 @@ func (in *Integrity) RequireRecheck(tables ...row.StorageID) error {
 
 // Rechecks returns the tables of RequireRecheck that have not been passed to the function of OnRecheck.
 func (in *Integrity) Rechecks() (tables []row.StorageID, err error) {
-	scan := in.store.ScanSystem(recheckPrefix, func(name string, _ []byte) bool {
+	scan := in.ScanSystem(recheckPrefix, func(name string, _ []byte) bool {
 		var id row.StorageID
 		_, err = fmt.Sscanf(name, recheckName, &id)
 		tables = append(tables, id)
@@ -84,26 +84,15 @@ func (in *Integrity) planRechecks() error {
 		if !lost[id] && !lost[x.Table] {
 			continue
 		}
-		if err := in.store.rebuildIndex(id); err != nil { // an older value may be back, whose entry was swept
+		if err := in.rebuildIndex(id); err != nil { // an older value may be back, whose entry was swept
 			return err
 		}
 	}
 	if err := in.rechecks.plan(tables); err != nil {
 		return err
 	}
-	return in.store.PutSystem(planned...)
+	return in.PutSystem(planned...)
 }
-
-// Suspension says which reads of a table fail with ErrLost, while the table is rebuilt from the rows of other tables.
-type Suspension uint8
-
-// The kinds of Suspension.
-const (
-	ReadsByKey Suspension = iota + 1
-	// QueryReads is AllReads but for those of streaming, which have no ReadSpec.Now.
-	QueryReads
-	AllReads
-)
 
 // Suspend replaces the set of suspended tables, which is not stored. Writes go on. A read or a pin that began while
 // a table was suspended never gets its rows. The caller must not change the map afterwards.
@@ -115,15 +104,4 @@ func (in *Integrity) Suspend(tables map[row.StorageID]Suspension) {
 		now := in.Loss()
 		in.publish(&Loss{Spans: now.Spans, salvaged: now.salvaged})
 	}
-}
-
-func (l *Loss) suspends(spec *storeapi.ReadSpec) bool {
-	if len(l.suspended) == 0 {
-		return false
-	}
-	if spec.Key == nil {
-		kind := l.suspended[spec.Storage]
-		return (kind == AllReads || kind == QueryReads && spec.Now != 0) && !spec.Remains
-	}
-	return l.suspended[spec.Storage] != 0 && spec.Now != storeapi.EvenIfSuspended
 }

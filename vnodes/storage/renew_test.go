@@ -37,7 +37,7 @@ func TestACutRewritesNothingBetweenTheDamageAndOtherWrites(t *testing.T) {
 		t.Errorf("the files %v of another table became %v", before, after)
 	}
 	flushes := e.db.Metrics().Flush.Count
-	if check(t, e.renew(t.Context(), &victim)); e.db.Metrics().Flush.Count != flushes {
+	if check(t, e.Integrity.renew(t.Context(), &victim)); e.db.Metrics().Flush.Count != flushes {
 		t.Error("a file that is no longer in use was renewed")
 	}
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,15 +24,6 @@ import (
 // rescueFile has a Rescued as JSON, from before a rescue replaces its first file until it ends. Meanwhile only another
 // rescue opens the store, because the replaced files no longer show what was lost.
 const rescueFile = "nodedb-rescue"
-
-// RescueOptions are the options of Rescue.
-type RescueOptions struct {
-	// KeepIn is the folder for KeepFile; "": the replaced files are not kept.
-	KeepIn string
-	// Finish gets the store as from OpenToScrub, and deals with what was lost. Until it has succeeded, Open refuses a
-	// store in which a file was replaced. It may be nil, and must be safe to repeat.
-	Finish func(*Engine, Rescued) error
-}
 
 // Rescued is what a rescue has done.
 type Rescued struct {
@@ -86,81 +76,6 @@ type rescue struct {
 	Rescued
 	fs          disk.FS
 	dir, keepIn string
-	restored    bool // the system entries can be read
-}
-
-// Rescue makes a closed store open again after damage to its WALs, its manifest or its system entries. It leaves damaged
-// SSTables and blob files of rows to Scrub and CutOutDamage. It is safe to interrupt, and to run again.
-//
-//  1. The inspection replaces a damaged manifest by its copy, and a damaged WAL by its sound records.
-//  2. Each damaged SSTable of system entries is replaced by its readable entries.
-//  3. Pebble rewrites those SSTables, so that the manifest describes them again.
-//  4. The entries of CopyEntries are restored, and the engine's other entries get values that are always right.
-func Rescue(ctx context.Context, o Options, ro RescueOptions) (Rescued, error) {
-	o = o.withDefaults()
-	r := &rescue{fs: o.FS, dir: o.Dir, keepIn: ro.KeepIn}
-	if err := errors.Join(checkIsStore(&o), r.load()); err != nil {
-		return Rescued{}, err
-	}
-	o.rescue, o.scrubbing, o.Heal, o.Fatal = r, true, true, func(error) {}
-	step := func(open func(Options) (*Engine, error), do func(*Engine) error) error {
-		e, err := open(o)
-		if err != nil {
-			return err
-		}
-		return cmp.Or(do(e), e.Close())
-	}
-	var err error
-	if _, missing := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); missing != nil { // the inspection restores it
-		err = step(Open, func(*Engine) error { return nil })
-	}
-	if err == nil {
-		err = step(OpenToScrub, func(e *Engine) error { return r.replaceSSTables(ctx, &e.Integrity) })
-	}
-	if err == nil && len(r.Files) > 0 {
-		err = step(OpenToScrub, func(e *Engine) error { return r.restoreEntries(ctx, e) })
-	}
-	if r.restored = true; err == nil && ro.Finish != nil {
-		err = step(OpenToScrub, func(e *Engine) error { return ro.Finish(e, r.Rescued) })
-	}
-	if err == nil && len(r.Files) > 0 {
-		err = errors.Join(o.FS.Remove(r.path()), disk.SyncDir(o.FS, o.Dir))
-	}
-	return r.Rescued, err
-}
-
-// TryRescue shows what Rescue would do, and changes no file of the store. It rescues hard links to the files in another
-// directory, calls look with the result, and deletes that directory.
-func TryRescue(ctx context.Context, o Options, dir string, look func(*Engine, Rescued) error) (err error) {
-	o = o.withDefaults()
-	if err := checkIsStore(&o); err != nil {
-		return err
-	}
-	fs := o.FS
-	lock, err := pebble.LockDirectory(o.Dir, fs)
-	if err != nil {
-		return lockError(o.Dir, err)
-	}
-	defer func() { err = cmp.Or(err, lock.Close()) }()
-	made := dir
-	if _, err := fs.Stat(fs.PathDir(dir)); errors.Is(err, os.ErrNotExist) {
-		made = fs.PathDir(dir)
-	} else if err := fs.RemoveAll(dir); err != nil {
-		return err
-	}
-	defer func() { err = cmp.Or(err, fs.RemoveAll(made)) }()
-	names, err := fs.List(o.Dir)
-	err = errors.Join(err, disk.MakeDir(fs, dir))
-	for _, name := range names {
-		from := fs.PathJoin(o.Dir, name)
-		if info, unknown := fs.Stat(from); err == nil && name != "LOCK" && (unknown != nil || !info.IsDir()) {
-			err = vfs.LinkOrCopy(fs, from, fs.PathJoin(dir, name))
-		}
-	}
-	if o.Dir, o.SalvageDir = dir, ""; err == nil {
-		_, err = Rescue(ctx, o, RescueOptions{Finish: look})
-	}
-	return err
 }
 
 func checkIsStore(o *Options) error {
@@ -189,6 +104,15 @@ func KeepFile(fs disk.FS, path, folder string) error {
 }
 
 func (r *rescue) path() string { return r.fs.PathJoin(r.dir, rescueFile) }
+
+// newRescue begins a rescue, or continues one that was interrupted.
+func newRescue(o *Options, keepIn string) (*rescue, error) {
+	r := &rescue{fs: o.FS, dir: o.Dir, keepIn: keepIn}
+	return r, errors.Join(checkIsStore(o), r.load())
+}
+
+// finish lets the store open again.
+func (r *rescue) finish() error { return errors.Join(r.fs.Remove(r.path()), disk.SyncDir(r.fs, r.dir)) }
 
 // load continues an interrupted rescue.
 func (r *rescue) load() error {
@@ -260,39 +184,39 @@ func (r *rescue) replaceSSTables(ctx context.Context, in *Integrity) error {
 }
 
 // restoreEntries is steps 3 and 4.
-func (r *rescue) restoreEntries(ctx context.Context, e *Engine) error {
-	files, err := e.files()
+func (r *rescue) restoreEntries(ctx context.Context, in *Integrity) error {
+	files, err := in.files()
 	highest := row.StorageID(0)
 	for i := 0; err == nil && i < len(files); i++ {
-		if highest = max(highest, keys.TableOfBound(files[i].Largest.UserKey)); r.has(e.pathOf(&files[i])) {
-			err = e.renew(ctx, &files[i])
+		if highest = max(highest, keys.TableOfBound(files[i].Largest.UserKey)); r.has(in.pathOf(&files[i])) {
+			err = in.renew(ctx, &files[i])
 		}
 	}
 	if err == nil && r.lostAmong(wholeTable(0).keys()) {
 		var restored bool
-		if restored, err = e.copied.restore(); err == nil && !restored {
+		if restored, err = in.copied.restore(); err == nil && !restored {
 			r.NoCopy = true
-			err = errors.Join(KeepFile(r.fs, e.copied.path(), r.keepIn), r.save())
+			err = errors.Join(KeepFile(r.fs, in.copied.path(), r.keepIn), r.save())
 		}
 	}
 	if err != nil {
 		return err
 	}
 	// Row sizes are estimates, and any scrub voids seals and zones. That leaves the header flags and the indexes.
-	b := e.db.NewBatch()
+	b := in.db.NewBatch()
 	for id := highest; id > 0; id-- {
 		if flag := entriesWith(keys.SpaceEngine, headersName(id)); r.lostAmong(flag) {
 			_ = b.Set(flag.Start, nil, nil) // fails only for indexed batches
 		}
 	}
-	err = e.scanSpace(keys.SpaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
+	err = in.scanSpace(keys.SpaceEngine, indexPrefix, "", func(name string, _ []byte) bool {
 		state, id := entriesWith(keys.SpaceEngine, name), keys.TableOfBound([]byte(name[len(indexPrefix):]))
 		if r.lostAmong(state) || r.lostAmong(wholeTable(id).keys()) {
 			_ = b.Delete(state.Start, nil) // the index is built again
 		}
 		return true
 	})
-	return errors.Join(err, e.db.Apply(b, pebble.Sync), b.Close())
+	return errors.Join(err, in.db.Apply(b, pebble.Sync), b.Close())
 }
 
 // StoresAbove reports whether any table or index with a higher id has data.

@@ -67,7 +67,7 @@ func (s killedStore) want(t *testing.T, rows string, minVotes int) {
 	check(t, e.ScanSystem(storeapi.TableEntries, func(string, []byte) bool { votes++; return true }))
 	check(t, e.ScanSystem("schema/", func(_ string, v []byte) bool { schema = append(schema, string(v)); return true }))
 	if strings.Join(keys, " ") != rows || votes < minVotes || fmt.Sprint(schema) != "[first second]" ||
-		!e.tables.Load().kinds.get(testTable).headers.Load() || len(scrubbed(t, e)) > 0 {
+		!e.table(testTable).headers.Load() || len(scrubbed(t, e)) > 0 {
 		t.Errorf("rows %v, %d votes, schema %v, damage %v", keys, votes, schema, scrubbed(t, e))
 	}
 	check(t, e.Close())

@@ -14,20 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
-)
-
-// Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
-// of the reserve than the stage before it, whose work it finishes.
-const (
-	eighthsToRetry   = 7 // on command, after a compaction has lost space
-	eighthsToHeal    = 6
-	eighthsToDelete  = 5
-	eighthsToSweep   = 4
-	eighthsToCompact = 3 // to begin, which flushes a memtable
-	eighthsForLogs   = 2 // a compaction is abandoned here, and Decided writes are refused
 )
 
 const (
@@ -37,36 +28,13 @@ const (
 	abandonPause = 100 * time.Millisecond
 )
 
-// admitFreeing is admit for work that frees space.
-func (s *spaceGuard) admitFreeing(eighths uint64) error {
-	if !s.full.Load() || s.hasEighths(eighths) {
-		return nil
-	}
-	return s.admit()
-}
-
-func (s *spaceGuard) hasEighths(n uint64) bool { return s.freeNow() >= s.floor/8*n }
-
-// freeNow asks the file system for the free space.
-func (s *spaceGuard) freeNow() uint64 {
-	if usage, err := s.fs.GetDiskUsage(s.dir); err == nil {
-		return usage.AvailBytes
-	}
-	return s.free.Load()
-}
-
 // compactor compacts tables within the free disk space. FAILURES.md has the design.
 type compactor struct {
-	part
-	flush func(context.Context) error
+	*engineCore
 
 	turn      chan struct{} // capacity 1; see inTurn
 	guarding  atomic.Int32  // see guard
 	resumesAt atomic.Uint64 // the free bytes that compactions wait for since a piece lost space; 0: they don't wait
-}
-
-func (c *compactor) init(core *engineCore, flush func(context.Context) error) {
-	c.engineCore, c.flush, c.turn = core, flush, make(chan struct{}, 1)
 }
 
 // guard keeps all compactions, Pebble's own too, out of the last part of the reserve until the result is called.
@@ -114,7 +82,7 @@ func (c *compactor) inTurn(ctx context.Context, work func() error) error {
 	if err := c.admit(); err != nil {
 		return err
 	}
-	if err := c.flush(ctx); err != nil { // or the work would seem to lose the space of earlier writes
+	if err := c.Flush(ctx); err != nil { // or the work would seem to lose the space of earlier writes
 		return err
 	}
 	return work()
@@ -204,8 +172,53 @@ func (c *compactor) awaitSpace(ctx context.Context, before uint64) error {
 			c.resumesAt.Store(free + tolerated)
 			return c.admit()
 		}
-		if err := sleep(ctx, wait); err != nil {
+		if err := background.Sleep(ctx, wait); err != nil {
 			return err
 		}
 	}
 }
+
+// freeSpan compacts the files that deleted keys share with others, if they take much of them, once their own are gone.
+func (c *compactor) freeSpan(ctx context.Context, lower, upper []byte) error {
+	deleted := time.Now() // Later snapshots keep none of the keys.
+	worth := func() bool {
+		size, err := c.db.EstimateDiskUsage(lower, upper)
+		return err == nil && int64(size) >= worthCompacting && c.snapshots.outwait(ctx, deleted) && !c.space.full.Load()
+	}
+	if !worth() {
+		return nil
+	}
+	if err := c.dropFiles(ctx, lower, upper); err != nil || !worth() {
+		return err
+	}
+	return c.compactSpan(ctx, lower, upper)
+}
+
+// dropFiles has Pebble drop the files inside a range that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
+// the deletion is in a file, unless a snapshot is open; nothing tells when.
+func (c *compactor) dropFiles(ctx context.Context, from, to []byte) error {
+	inside := func(f pebble.SSTableInfo) bool {
+		return bytes.Compare(f.Smallest.UserKey, from) >= 0 && bytes.Compare(f.Largest.UserKey, to) < 0
+	}
+	for wait := time.Millisecond; wait <= dropWait; wait *= 2 {
+		levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(from, to))
+		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), inside) {
+			return err
+		}
+		if wait == time.Millisecond {
+			if _, err := c.db.AsyncFlush(); err != nil {
+				return err
+			}
+		}
+		if err := background.Sleep(ctx, wait); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
+const dropWait = 2 * time.Second
+
+// worthCompacting is the least garbage for which a compaction follows a deletion. Less is left to Pebble's own.
+var worthCompacting = sizes.Vary[int64]("storage.worthCompacting", 1<<20, 1<<10)

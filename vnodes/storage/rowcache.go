@@ -133,7 +133,7 @@ func (l *rowLook) load() {
 func (l *rowLook) atRest() bool { return l.word&doubtMask == 0 }
 
 // look begins a look; false: the cache has nothing to do with such a read.
-func (e *Engine) look(spec *storeapi.ReadSpec) (l rowLook, ok bool) {
+func (e *Store) look(spec *storeapi.ReadSpec) (l rowLook, ok bool) {
 	if ok = e.locate(spec, &l); ok {
 		l.load()
 	}
@@ -141,11 +141,11 @@ func (e *Engine) look(spec *storeapi.ReadSpec) (l rowLook, ok bool) {
 }
 
 // locate is look without the reading of the slot.
-func (e *Engine) locate(spec *storeapi.ReadSpec, l *rowLook) bool {
+func (e *Store) locate(spec *storeapi.ReadSpec, l *rowLook) bool {
 	if e.rows == nil || !spec.OneRow() {
 		return false
 	}
-	if t := e.tables.Load().kinds.get(spec.Storage); t == nil || t.memory != nil || t.series != nil {
+	if t := e.table(spec.Storage); t == nil || t.memory != nil || t.series != nil {
 		return false // memory tables are their own cache, and their writes change no slot; nobody follows a head's rows
 	}
 	h := partitionHash(spec.Storage, spec.Token)
@@ -157,9 +157,9 @@ func (e *Engine) locate(spec *storeapi.ReadSpec, l *rowLook) bool {
 //
 // It gives what Read would, but for writes that are not acknowledged yet: Read waits until they are durable, ReadCached leaves them out, as long as no Read has
 // shown them. So who reads in order to write must use Read.
-func (e *Engine) ReadCached(spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool) {
+func (e *Store) ReadCached(spec *storeapi.ReadSpec, buf []byte) (page []byte, ok bool) {
 	var l rowLook
-	since := e.Integrity.Loss()
+	since := e.Loss()
 	if !e.locate(spec, &l) {
 		return nil, false
 	}
@@ -168,7 +168,7 @@ func (e *Engine) ReadCached(spec *storeapi.ReadSpec, buf []byte) (page []byte, o
 }
 
 // cached answers a look. False also where Read has to say what is wrong.
-func (e *Engine) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
+func (e *Store) cached(l *rowLook, buf []byte) (page []byte, ok bool) {
 	if e.failed.Load() != nil || e.closing.Load() {
 		return nil, false
 	}

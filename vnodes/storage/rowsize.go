@@ -2,8 +2,12 @@ package storage
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/limits"
@@ -86,7 +90,7 @@ func (s *rowSize) noteRead() {
 // there. It is an estimate: rows that were streamed, or that grew by small writes, are unknown until they are read. For
 // that reason, reads that begin during a table's first read are assumed to meet large rows. The first read is not, or
 // it would wait behind the large reads of other tables.
-func (e *Engine) LargestRow(spec *storeapi.ReadSpec) int {
+func (e *Store) LargestRow(spec *storeapi.ReadSpec) int {
 	id, first, last := spec.Storage, spec.Range.Start, spec.Range.End
 	switch {
 	case spec.Among != nil: // a view's rows may lie anywhere in its base table
@@ -96,7 +100,7 @@ func (e *Engine) LargestRow(spec *storeapi.ReadSpec) int {
 	case spec.After != nil && !spec.Descending():
 		first = max(first, spec.After.Token)
 	}
-	t := e.tables.Load().kinds.get(id)
+	t := e.table(id)
 	if t == nil {
 		return 0
 	}
@@ -135,7 +139,7 @@ func rowSizeName(id row.StorageID) string {
 }
 
 // loadRowSizes reads the entries of all tables. Those of one bucket ascend.
-func (e *Engine) loadRowSizes() error {
+func (e *Store) loadRowSizes() error {
 	e.mu.rowSizes = make(map[row.StorageID]*sizeBuckets)
 	return e.scanSpace(keys.SpaceEngine, rowSizePrefix, "", func(name string, _ []byte) bool {
 		rest := []byte(name[len(rowSizePrefix):])
@@ -151,4 +155,51 @@ func (e *Engine) loadRowSizes() error {
 		bucket.logged.Store(mib)
 		return true
 	})
+}
+
+// logRowSizes stores the sizes of large rows, as a write does.
+func (e *engineCore) logRowSizes(t *table, ms []row.Mutation) error {
+	w := &write{batch: e.db.NewBatch()}
+	defer w.drop()
+	for i := range ms {
+		w.logRowSize(t, ms[i].Token)
+	}
+	if w.batch.Empty() {
+		return nil
+	}
+	return e.verdict(e.db.Apply(w.batch, pebble.NoSync))
+}
+
+// AdmitGrowth gives an ErrFull if some mutation adds to a row, or to what a partition holds beside its rows, that is known to have reached limits.Row. It is for what clients
+// write: what completes a replica (repairs, hints) is taken, or replicas that learned this at different times would never be equal.
+func (e *Store) AdmitGrowth(ms []row.Mutation) error {
+	if !e.hot.full.any() {
+		return nil
+	}
+	var key []byte
+	tables := e.tables.Load()
+	for i := range ms {
+		m := &ms[i]
+		t := tables.get(m.Storage)
+		if t == nil {
+			continue // Apply refuses it
+		}
+		key = t.appendHeaderPrefix(key[:0], m.Token, m.Key)
+		prefix := len(key)
+		if len(m.Header) > 0 {
+			if size := e.hot.full.admit(xxhash.Sum64(append(key, keys.MarkerHeader)), row.HeaderAdds(m.Header)); size > 0 {
+				return fmt.Errorf("%w: the partition's static columns and range tombstones have %d bytes and may not grow "+
+					"beyond %d; delete the partition, or the static values that it no longer needs",
+					storeapi.ErrFull, size, limits.Row)
+			}
+		}
+		for _, entry := range m.Rows {
+			key = append(append(key[:prefix], keys.MarkerRow), entry.Clustering...)
+			if size := e.hot.full.admit(xxhash.Sum64(key), row.View(entry.Fragment).Adds()); size > 0 {
+				return fmt.Errorf("%w: the row has %d bytes and may not grow beyond %d; delete some of its values, "+
+					"or spread them over more rows", storeapi.ErrFull, size, limits.Row)
+			}
+		}
+	}
+	return nil
 }

@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -16,9 +13,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
-
-// dropWait is the longest of the waits for Pebble to drop files, each of which is twice the one before.
-const dropWait = 2 * time.Second
 
 // runBytes of dead rows side by side are worth a range deletion, which every read near it pays for until it is compacted.
 var runBytes = sizes.Vary[int64]("storage.runBytes", 256<<10, 64)
@@ -31,11 +25,7 @@ var runBytes = sizes.Vary[int64]("storage.runBytes", 256<<10, 64)
 //
 // So each key that is deleted was seen dead, and was not written since. No header is in a run: it still goes behind its rows, and later in the log.
 type run struct {
-	from []byte
-	mu   struct {
-		sync.Mutex
-		written []byte // nil: nothing
-	}
+	runWatch
 
 	// The sweep's own.
 	extent
@@ -50,57 +40,22 @@ type extent struct {
 	bytes int64
 }
 
-// wrote notes a key. REQUIRES: a stripe is held since before the write was visible.
-func (r *run) wrote(key []byte) {
-	if bytes.Compare(key, r.from) < 0 {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.written == nil || bytes.Compare(key, r.mu.written) < 0 {
-		r.mu.written = bytes.Clone(key)
-	}
-}
-
-// follow notes what a batch writes. Keys of later tables lie behind the run's end.
-func (r *run) follow(b *pebble.Batch) {
-	for keys := b.Reader(); ; {
-		_, key, _, ok, err := keys.Next()
-		if !ok || err != nil {
-			return
-		}
-		r.wrote(key)
-	}
-}
-
-// followRuns shows a batch to the runs of its tables.
-func (s *tableSet) followRuns(b *pebble.Batch, ms []row.Mutation) {
-	var shown []*run
-	for i := range ms {
-		if r := s.kinds.get(ms[i].Storage).run.Load(); r != nil && !slices.Contains(shown, r) {
-			r.follow(b)
-			shown = append(shown, r)
-		}
-	}
-}
-
 // cut ends the run before what was written to it. Its bytes are then those of the steps that lie wholly before that.
 func (r *run) cut() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.written == nil || bytes.Compare(r.mu.written, r.to) >= 0 {
+	written := r.lowest()
+	if written == nil || bytes.Compare(written, r.to) >= 0 {
 		return
 	}
-	for i := len(r.steps) - 1; bytes.Compare(r.to, r.mu.written) > 0; i-- {
+	for i := len(r.steps) - 1; bytes.Compare(r.to, written) > 0; i-- {
 		r.extent = r.steps[i]
 	}
-	r.to, r.ended = r.mu.written, true
+	r.to, r.ended = written, true
 }
 
 // dropRun deletes the run that begins where the sweep stands, if it is long enough.
 func (s *sweep) dropRun(ctx context.Context, upper []byte, pace pacer) error {
-	r := &run{from: s.from, extent: extent{to: s.from}}
-	if !s.t.run.CompareAndSwap(nil, r) {
+	r := &run{runWatch: runWatch{from: s.from}, extent: extent{to: s.from}}
+	if !s.t.run.CompareAndSwap(nil, &r.runWatch) {
 		return nil // another sweep's
 	}
 	defer s.t.run.Store(nil)
@@ -204,29 +159,6 @@ func (s *sweep) deleteRun(r *run) error {
 		l.to, l.bytes = r.to, l.bytes+r.bytes
 	} else if s.longest == nil || r.bytes > s.longest.bytes {
 		s.longest = r
-	}
-	return nil
-}
-
-// dropFiles has Pebble drop the files inside a range that was deleted, and with them those of earlier ones: a compaction would read them first. Pebble does that by itself once
-// the deletion is in a file, unless a snapshot is open; nothing tells when.
-func (d *dropper) dropFiles(ctx context.Context, from, to []byte) error {
-	inside := func(f pebble.SSTableInfo) bool {
-		return bytes.Compare(f.Smallest.UserKey, from) >= 0 && bytes.Compare(f.Largest.UserKey, to) < 0
-	}
-	for wait := time.Millisecond; wait <= dropWait; wait *= 2 {
-		levels, err := d.db.SSTables(pebble.WithKeyRangeFilter(from, to))
-		if err != nil || !slices.ContainsFunc(slices.Concat(levels[1:]...), inside) {
-			return err
-		}
-		if wait == time.Millisecond {
-			if _, err := d.db.AsyncFlush(); err != nil {
-				return err
-			}
-		}
-		if err := sleep(ctx, wait); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func expiredTable(tb testing.TB, rows, size int) *Engine {
 }
 
 // rowByRow keeps sweeps from looking for runs.
-func rowByRow(e *Engine) { e.tables.Load().kinds.get(testTable).run.Store(&run{}) }
+func rowByRow(e *Engine) { e.table(testTable).run.Store(&runWatch{}) }
 
 // work is what the store has written to its log and files, and read for compactions, in bytes.
 func work(e *Engine) (written, read uint64) {

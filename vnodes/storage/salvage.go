@@ -79,7 +79,7 @@ type salvage struct {
 	loss *Loss
 	to   Salvager
 
-	from       *Engine
+	from       *Store
 	unreleased int   // bytes
 	unreadable error // why rows stay in the checkpoint, other than the damaged blocks
 }
@@ -126,7 +126,7 @@ func (s *salvage) moveRows(ctx context.Context, dir string) (err error) {
 		}
 	}
 	tables = slices.Compact(tables)
-	s.from, err = openRemains(ctx, s.in.fs.FS, dir, tables, definitions, s.needs, func(damage []Damage) error {
+	s.from, err = s.in.openRemains(ctx, s.in.fs.FS, dir, tables, definitions, s.needs, func(damage []Damage) error {
 		for _, d := range damage {
 			if len(d.Missing) > 0 {
 				s.cut.Holes = append(s.cut.Holes, d.hole())
@@ -228,9 +228,9 @@ func (s *salvage) release(ctx context.Context, span Span, next *row.Mutation) (e
 		cuts, err = s.from.series.Bounds(span.Storage, Span{span.Storage, span.First, next.Token - 1}.Range())
 	}
 	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
-	err = errors.Join(err, s.in.store.Sync())
+	err = errors.Join(err, s.in.Sync())
 	if err == nil && s.diskIsTight() {
-		err = s.in.store.Flush(ctx)
+		err = s.in.Flush(ctx)
 	}
 	for i := 0; err == nil && i < len(cuts); i++ {
 		err = s.from.db.Excise(ctx, cuts[i])

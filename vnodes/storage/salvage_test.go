@@ -94,8 +94,8 @@ func TestASharedBlockCostsOnlyItsOwnTables(t *testing.T) {
 			}
 			e = open(crashed)
 			check(t, e.Integrity.CutOutDamage(t.Context(), scrubbed(t, e)))
-			if crashAt == 0 && direct.Enabled() && e.Integrity.Loss().concerns(between) {
-				t.Errorf("lost: %v", e.Integrity.Loss().Spans)
+			if crashAt == 0 && direct.Enabled() && e.Loss().concerns(between) {
+				t.Errorf("lost: %v", e.Loss().Spans)
 			}
 			regainFrom(t, e, nil)
 			lost := 2*(200+recent) - remainingRows(t, e, a) - remainingRows(t, e, c)
@@ -180,7 +180,7 @@ func TestDamageOutsideTheBlocksOfRowsCostsNoRow(t *testing.T) {
 		writeRandom(t, e, testTable, 100, 300, 200)
 		writeRandom(t, e, testTable, 300, 301, 5*usualBlockBytes)
 		path, rows := flushedFile(t, e), remainingRows(t, e, testTable)
-		r := must(e.openFile(t.Context(), new(sched.Task), path))
+		r := must(e.Integrity.openFile(t.Context(), new(sched.Task), path))
 		layout := must(r.Layout())
 		check(t, errors.Join(r.Close(), e.Close()))
 		middle := func(h block.Handle) uint64 { return h.Offset + h.Length/2 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -89,7 +90,7 @@ func (e *engineCore) urgency(job string) int {
 }
 
 // schedule puts the flush or compaction that writes a file under the scheduler.
-func (e *Engine) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
+func (e *Store) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
 	var job string
 	switch category {
 	case "pebble-memtable-flush":
@@ -101,10 +102,7 @@ func (e *Engine) schedule(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
 		return f
 	}
 	ctx := e.jobs.Scheduler().ForJob(e.jobs.Context(), job)
-	work := newScheduledWork()
-	if plan := e.blobs.plan(); plan != nil {
-		work = plan.work
-	}
+	work := cmp.Or(e.hooks.Blobs.Work(), newScheduledWork())
 	return &scheduledFile{File: f, e: &e.engineCore, job: job, ctx: ctx, flow: sched.From(ctx), scheduledWork: work}
 }
 
@@ -219,32 +217,6 @@ func (f *scheduledFile) Close() error {
 	f.sliced, f.charged = false, time.Now()
 	f.flow.Scheduler().SetUrgency(f.job, 0) // the next write of any file sets it again
 	return f.File.Close()
-}
-
-// writeInPieces writes a large file under the scheduler.
-func writeInPieces(ctx context.Context, f vfs.File, p []byte) (err error) {
-	task := sched.Begin(ctx)
-	defer task.End()
-	for n := 0; n < len(p) && err == nil; {
-		piece := p[n:min(n+storefile.TableWriteBytes, len(p))]
-		n += len(piece)
-		task.Disk(len(piece))
-		task.Checkpoint()
-		if _, err = f.Write(piece); err == nil && sched.From(ctx).Scheduler().SyncsAwaited() {
-			task.Wait(func() { _, err = f.SyncTo(int64(n)) })
-		}
-	}
-	return err
-}
-
-// inSlices returns a function that calls each, and counts that as steps. It fails once ctx has ended.
-func inSlices(ctx context.Context, steps *sched.Steps, each func(key, value []byte) error) func(key, value []byte) error {
-	return func(key, value []byte) error {
-		if err := steps.Add(ctx, 1+len(value)/stepBytes); err != nil {
-			return err
-		}
-		return each(key, value)
-	}
 }
 
 // announceScan accounts for the blocks that a client's scan took from the disk itself. Maintenance jobs announce

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -62,32 +62,6 @@ type Scrubbed struct {
 
 // ErrNoStore is the error of OpenToScrub for a directory that lacks a store.
 var ErrNoStore = errors.New("not a node's data store")
-
-// OpenToScrub opens a store that exists, and reads no table's file by itself: damage doesn't stop it. Logs and the manifest are checked as at each start.
-func OpenToScrub(o Options) (*Engine, error) {
-	o.scrubbing, o.Heal, o.Fatal = true, true, func(error) {} // whoever asks is told
-	o = o.withDefaults()
-	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("storage: %s is %w: %w", o.Dir, ErrNoStore, err)
-	} else if err != nil {
-		return nil, fmt.Errorf("storage: %w", err)
-	}
-	e, err := Open(o)
-	if err != nil {
-		return nil, err
-	}
-	_, missing, err := manifestFiles(&o)
-	if err == nil && len(missing) == 0 {
-		return e, nil
-	}
-	for _, name := range missing {
-		err = errors.Join(err, standIn(o.FS, o.FS.PathJoin(o.Dir, name)))
-	}
-	if err := errors.Join(err, e.Close()); err != nil {
-		return nil, err
-	}
-	return Open(o)
-}
 
 // ScrubStep is called after each file of a scrub, and may wait.
 type ScrubStep = func(so *Scrubbed, bytes int) error
@@ -146,7 +120,7 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 	var r direct.BlobReader
 	var damaged []Damage
 	for i := 0; err == nil && i < len(blobs); i++ {
-		d, size := in.blobs.scrub(ctx, &r, blobs[i])
+		d, size := in.scrubBlob(ctx, &r, blobs[i])
 		if d.inaccessible() {
 			return so, d.accessError()
 		} else if d != nil {
@@ -155,22 +129,9 @@ func (in *Integrity) ScrubFiles(ctx context.Context, numbers []uint64, step Scru
 		so.Done, so.Bytes = so.Done+1, so.Bytes+uint64(size)
 		err = errors.Join(ctx.Err(), step(&so, size))
 	}
-	damaged, failed := in.blobs.trace(ctx, damaged, in.spansOf)
+	damaged, failed := in.trace(ctx, damaged)
 	so.Damage = append(so.Damage, damaged...)
 	return so, cmp.Or(err, failed)
-}
-
-func (e *engineCore) files() ([]pebble.SSTableInfo, error) {
-	if err := e.enter(); err != nil {
-		return nil, err
-	}
-	defer e.leave()
-	levels, err := e.db.SSTables()
-	return slices.Concat(levels...), err
-}
-
-func (e *engineCore) pathOf(f *pebble.SSTableInfo) string {
-	return e.fs.PathJoin(e.dir, f.BackingSSTNum.String()+".sst")
 }
 
 // scrubManifest returns nil if a manifest has all that was synced, or was replaced meanwhile. Only the next start would
@@ -202,13 +163,13 @@ func (in *Integrity) scrubFile(ctx context.Context, f *pebble.SSTableInfo) (*Dam
 			why = r.ValidateBlockChecksums() // which names the damage
 		}
 		if why == nil {
-			unsound.First, unsound.Last, why = in.series.unsoundChunks(ctx, r, f)
+			unsound.First, unsound.Last, why = in.unsoundChunks(ctx, r, f)
 		}
 	}
 	if why == nil {
 		return nil, nil
 	}
-	d := &Damage{File: in.placement.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: keys.TableOf(f.Smallest.UserKey) == 0}
+	d := &Damage{File: in.suspects.realPath(in.pathOf(f)), Why: why, table: f, HasSystem: keys.TableOf(f.Smallest.UserKey) == 0}
 	if unsound.First != nil {
 		in.loseKeys(d, unsound)
 	} else if err := in.assess(ctx, d); err != nil {
@@ -248,8 +209,8 @@ func (f slicedFile) ReadAt(p []byte, offset int64) (int, error) {
 	return f.File.ReadAt(p, offset)
 }
 
-func (e *engineCore) openFile(ctx context.Context, task *sched.Task, path string) (*sstable.Reader, error) {
-	f, err := e.fs.Open(path)
+func (in *Integrity) openFile(ctx context.Context, task *sched.Task, path string) (*sstable.Reader, error) {
+	f, err := in.fs.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -257,9 +218,70 @@ func (e *engineCore) openFile(ctx context.Context, task *sched.Task, path string
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	r, err := sstable.NewReader(ctx, readable, e.reading)
+	r, err := sstable.NewReader(ctx, readable, in.reading)
 	if err != nil {
 		return nil, errors.Join(err, readable.Close())
 	}
 	return r, nil
+}
+
+// spansOf gives the whole tokens from one key to another, without the system key space. Of a series table it gives all
+// tokens: its keys are ordered by window first, and its log not by token at all.
+func (in *Integrity) spansOf(first, last []byte) (spans []Span) {
+	for id := max(1, keys.TableOf(first)); id <= keys.TableOf(last); id++ {
+		s := wholeTable(id)
+		if id == keys.TableOf(first) && !in.series.Has(id) {
+			s.First = keys.TokenOfBound(first)
+		}
+		if id == keys.TableOf(last) && !in.series.Has(id) {
+			s.Last = keys.TokenOfBound(last)
+		}
+		spans = append(spans, s)
+	}
+	return spans
+}
+
+// Examine verifies the suspected files, and returns their damage. It also verifies the files that CutOutDamage would
+// have to split, so that the result can be passed to it.
+func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
+	if err := in.enter(); err != nil {
+		return nil, err
+	}
+	defer in.leave()
+	suspected, seen := in.suspects.all(), map[uint64]bool{}
+	for next := slices.Sorted(maps.Keys(suspected)); len(next) > 0; {
+		so, err := in.ScrubFiles(ctx, next, func(*Scrubbed, int) error { return nil })
+		if err != nil {
+			return nil, err
+		}
+		damage = append(damage, so.Damage...)
+		for _, number := range next {
+			if seen[number] = true; !isAmong(number, so.Damage) {
+				in.suspects.clear(number)
+			}
+		}
+		split, err := in.splitBy(possibleCuts(damage))
+		if err != nil {
+			return nil, err
+		}
+		next = slices.DeleteFunc(numbersOf(split), func(number uint64) bool { return seen[number] })
+	}
+	if len(damage) > 0 {
+		if err := in.suspects.checkPresent(); err != nil { // its files are not damaged, and will be back
+			return nil, err
+		}
+	}
+	for i := range damage {
+		number, _ := storefile.Number(damage[i].File)
+		damage[i].Met = suspected[number]
+	}
+	return damage, nil
+}
+
+// isAmong reports whether a file is one of the damaged ones.
+func isAmong(number uint64, damage []Damage) bool {
+	return slices.ContainsFunc(damage, func(d Damage) bool {
+		damaged, ok := storefile.Number(d.File)
+		return ok && damaged == number
+	})
 }

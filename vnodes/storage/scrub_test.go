@@ -79,7 +79,7 @@ func TestMendLosesWhatItNamesAndNothingElse(t *testing.T) {
 			t.Fatalf("seed %d: of %d: %v: %v", seed, len(hit), damage, err)
 		}
 		e = openTest(t, fs, func(o *Options) { o.Still = true })
-		lost := must(e.Integrity.Lost())
+		lost := must(e.Lost())
 		want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 			return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(testTable, r.key))) })
 		})

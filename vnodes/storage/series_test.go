@@ -176,7 +176,7 @@ func TestDroppedSeriesTableLeavesNothing(t *testing.T) {
 	if err := applySeries(e, points(0, 1, "a")); !errors.Is(err, storeapi.ErrDropped) {
 		t.Errorf("a write to a dropped table: %v", err)
 	}
-	check(t, e.dropper.dropAbsent())
+	check(t, e.Dropper.dropAbsent())
 	eachSeriesEntry(t, e, func(key, _ []byte) { t.Errorf("%x is left", key) })
 	if n := e.series.HeadBytes(); n != 0 {
 		t.Errorf("the heads take %d bytes", n)
@@ -331,7 +331,7 @@ func TestRetentionFreesTheFilesOfOldWindows(t *testing.T) {
 		t.Errorf("%d points are shown; changed: %q", countPoints(t, e), list)
 	}
 	check(t, e.series.DropWindows(ctx, e.series.All()[seriesTable]))
-	check(t, e.dropper.freeSpan(ctx, seriesstore.AppendArea(nil, seriesTable, seriesstore.FirstWindow),
+	check(t, e.compactor.freeSpan(ctx, seriesstore.AppendArea(nil, seriesTable, seriesstore.FirstWindow),
 		seriesstore.AppendArea(nil, seriesTable, 3)))
 	if after := e.FileBytes(); after > before/2 {
 		t.Errorf("%d bytes are left of %d", after, before)

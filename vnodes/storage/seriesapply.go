@@ -20,7 +20,7 @@ var ErrNoTime = errors.New("storage: a row of a series table has no key or no va
 
 // ApplySeries is Apply of sound batches of points (series.Batch.Check). The batches of a series table are stored as they
 // are, with no allocation for each row. It waits while the heads are full.
-func (e *Engine) ApplySeries(batches []series.Batch, done func(error)) {
+func (e *Store) ApplySeries(batches []series.Batch, done func(error)) {
 	var ms []row.Mutation
 	var points []series.Batch
 	for i := range batches {
@@ -138,7 +138,7 @@ func (st *seriesTables) addPoints(w *write, b *series.Batch) error {
 // prepareHeads completes the part of a write that is for series tables, and waits until the heads have room.
 func (st *seriesTables) prepareHeads(w *write, points []series.Batch) error {
 	for i := range points {
-		if err := st.placement.admit(points[i].Storage); err != nil {
+		if err := st.admitTable(points[i].Storage); err != nil {
 			return err
 		}
 		if err := st.addPoints(w, &points[i]); err != nil {

@@ -219,3 +219,15 @@ func (c *seriesCursor) value() ([]byte, error) {
 	}
 	return c.w.Header(), c.w.Err
 }
+
+// openRowCursor is openCursor that shows the rows of any table.
+func (e *engineCore) openRowCursor(t *table, lower, upper []byte) (cursor, error) {
+	if t.series == nil {
+		return e.openCursor(t, lower, upper, false)
+	}
+	c := new(seriesCursor)
+	return c, c.open(context.Background(), e.db, t, &storeapi.ReadSpec{}, upper)
+}
+
+// behind is the first key after a row's.
+func behind(clustering []byte) []byte { return append(slices.Clip(clustering), 0) }

@@ -26,10 +26,10 @@ const sortedChunk = 0xFF
 const chunkShare = 8
 
 // exportSeries is Export of a series table.
-func (e *Engine) exportSeries(ctx context.Context, spec storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
+func (e Transfers) exportSeries(ctx context.Context, spec storeapi.ReadSpec, dst []byte) (file []byte, stop *row.Position, err error) {
 	spec.ByteLimit = max(1, cmp.Or(spec.ByteLimit, storeapi.DefaultByteLimit)/chunkShare)
-	file, err = appendSorted(dst, e.tables.Load().exportCodec(spec.Storage), func(add func(key, value []byte) error) (err error) {
-		_, stop, err = e.ReadPieces(ctx, &spec, &seriesExport{id: spec.Storage, add: add})
+	file, err = appendSorted(dst, exportCodec(e.tables.Load(), spec.Storage), func(add func(key, value []byte) error) (err error) {
+		_, stop, err = SeriesReader{e.Store}.ReadPieces(ctx, &spec, &seriesExport{id: spec.Storage, add: add})
 		return err
 	})
 	return file, stop, err
@@ -86,7 +86,7 @@ func checkSortedPoints(value []byte) error {
 func isSortedChunk(value []byte) bool { return len(value) > 0 && value[0] == sortedChunk }
 
 // applySeriesTable writes the rows of a checked file of a series table.
-func (e *Engine) applySeriesTable(ctx context.Context, id row.StorageID, table []byte) error {
+func (e Transfers) applySeriesTable(ctx context.Context, id row.StorageID, table []byte) error {
 	var (
 		w     series.BatchWriter
 		chunk series.Chunk

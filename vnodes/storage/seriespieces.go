@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
@@ -17,7 +16,7 @@ const seriesWork = 256
 
 // ReadPieces visits a page of a series table. Of spec it uses Storage, Range, After, Until and ByteLimit. It returns the
 // bytes that it has read, and where the next page begins; nil: the range is through.
-func (e *Engine) ReadPieces(ctx context.Context, spec *storeapi.ReadSpec, v storeapi.PieceVisitor) (read int, stop *row.Position, err error) {
+func (e SeriesReader) ReadPieces(ctx context.Context, spec *storeapi.ReadSpec, v storeapi.PieceVisitor) (read int, stop *row.Position, err error) {
 	s, err := e.OpenSeries(ctx, &storeapi.SeriesSpec{
 		Storage: spec.Storage, Range: spec.Range, After: spec.After, MinTime: math.MinInt64, MaxTime: math.MaxInt64,
 		Unsynced: spec.Local.Unsynced,
@@ -51,9 +50,6 @@ func (p *piecePage) takes(c *series.Chunk, first, last []byte) bool {
 	p.chunk, p.last = c, last
 	return p.span.Holds(first) && p.span.Holds(last) && p.isWhole(c, first, last) && p.v.Takes(c.Rows, first, last)
 }
-
-// behind is the first key after a row's.
-func behind(clustering []byte) []byte { return append(slices.Clip(clustering), 0) }
 
 func (p *piecePage) walk() (stop *row.Position, err error) {
 	after, until := p.spec.After, p.spec.Local.Until

@@ -15,22 +15,11 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
-	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // A page of samples is copied from the columns of chunks, without making rows of them. It has no write times, headers or
 // dead rows. Its bytes and its end follow from the live rows alone, however they are stored, so replicas' pages can be
 // compared. Where all of a quorum show the same, so would their merge.
-
-// hasSamples reports whether a read with ReadSpec.Samples is of a kind that gets them.
-func (st *seriesTables) hasSamples(spec *storeapi.ReadSpec) bool {
-	s := st.All()[spec.Storage]
-	if s == nil || spec.Reverse || spec.NoRows || spec.Count || spec.Match != nil || spec.Local.Until != nil || len(spec.Slices) == 0 {
-		return false
-	}
-	d := s.Definition()
-	return !d.Desc && d.Time != types.Timeuuid
-}
 
 // tickSpan is some ticks, with both ends.
 type tickSpan struct{ first, last int64 }
@@ -51,7 +40,7 @@ type samplePage struct {
 
 var samplePages = sync.Pool{New: func() any { return new(samplePage) }}
 
-func (e *Engine) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+func (e SeriesReader) readSamples(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	scan := storeapi.SeriesSpec{Storage: spec.Storage, Token: spec.Token, Key: spec.Key, Range: spec.Range, After: spec.After, Keys: spec.Keys}
 	d := e.series.All()[spec.Storage]
 	if d == nil {

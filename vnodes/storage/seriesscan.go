@@ -14,12 +14,15 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
+// SeriesReader reads series tables by chunks.
+type SeriesReader struct{ *Store }
+
 // SeriesScan gives series in order, and each one's rows in pieces that don't overlap. It shows the table as it was when
 // the scan was opened, and only what is durable. For one goroutine. Close it: it keeps the engine open.
 type SeriesScan struct {
 	storeapi.SeriesPiece
 
-	core   *engineCore
+	core   *Store
 	ctx    context.Context
 	spec   storeapi.SeriesSpec
 	w      *seriesstore.Walk
@@ -38,12 +41,12 @@ type SeriesScan struct {
 // OpenSeries begins a scan of a series table.
 //
 // Errors: ErrClosed, ErrFailStop, ErrDropped, ErrCorrupt, ctx.Err().
-func (e *Engine) OpenSeries(ctx context.Context, spec *storeapi.SeriesSpec) (*SeriesScan, error) {
+func (e SeriesReader) OpenSeries(ctx context.Context, spec *storeapi.SeriesSpec) (*SeriesScan, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
-	s := &SeriesScan{core: &e.engineCore, ctx: ctx, spec: *spec, SeriesPiece: storeapi.SeriesPiece{Floor: row.NoDeletion}}
-	since := e.Integrity.Loss()
+	s := &SeriesScan{core: e.Store, ctx: ctx, spec: *spec, SeriesPiece: storeapi.SeriesPiece{Floor: row.NoDeletion}}
+	since := e.Loss()
 	if err := s.open(); err != nil {
 		e.leave()
 		return nil, err
@@ -67,12 +70,12 @@ func (s *SeriesScan) open() error {
 		return fmt.Errorf("storage: scan: storage id %d is not a series table", t.id)
 	}
 	for {
-		before := e.doubt.glance(e.doubt.wordOf(asRead))
+		before := e.doubt.glanceFor(asRead)
 		span := t.series.Definition().SpanOf(s.spec.MinTime, s.spec.MaxTime)
 		if s.w, err = seriesstore.NewWalk(s.ctx, e.db, t.series, &t.headers, span, s.spec.Keys, s.spec.Range.End); err != nil {
 			return s.failed(err)
 		}
-		if before.sawAll(&e.doubt) {
+		if before.sawAll() {
 			break
 		}
 		if err := errors.Join(s.w.Close(), e.awaitPublished(s.ctx)); err != nil {
@@ -203,8 +206,6 @@ func (s *SeriesScan) NextPiece() bool {
 	}
 	return false
 }
-
-func deletes(h *row.Header) bool { return h.Deletion != row.NoDeletion || len(h.Ranges) > 0 }
 
 // visible leaves of some rows what a read shows, in place.
 func (s *SeriesScan) visible(rows []row.Entry) []row.Entry {

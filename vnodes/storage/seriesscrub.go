@@ -18,11 +18,11 @@ import (
 // unsoundChunks decodes a file's chunks and head entries, and computes their sums and rollups again. Checksums cannot
 // show that those were wrong when they were written, and repair and queries trust them. It returns the first and the
 // last key that fails, and why the first does.
-func (st *seriesTables) unsoundChunks(
+func (in *Integrity) unsoundChunks(
 	ctx context.Context, r *sstable.Reader, f *pebble.SSTableInfo,
 ) (first, last []byte, why error) {
 	lowest, highest := keys.TableOf(f.Smallest.UserKey), keys.TableOf(f.Largest.UserKey)
-	if !slices.ContainsFunc(st.Sorted(), func(s *seriesstore.Table) bool { return lowest <= s.ID() && s.ID() <= highest }) {
+	if !slices.ContainsFunc(in.series.Sorted(), func(s *seriesstore.Table) bool { return lowest <= s.ID() && s.ID() <= highest }) {
 		return nil, nil, nil
 	}
 	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
@@ -34,7 +34,7 @@ func (st *seriesTables) unsoundChunks(
 		if bytes.Compare(key, f.Largest.UserKey) > 0 {
 			break
 		}
-		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !st.Has(keys.TableOf(key)) {
+		if kind := kv.Kind(); kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete || !in.series.Has(keys.TableOf(key)) {
 			continue
 		}
 		value, _, err := kv.Value(nil)
@@ -56,20 +56,20 @@ func (st *seriesTables) unsoundChunks(
 
 // narrowToSeries limits damage that lies within one area of a series table to the tokens between its keys. Elsewhere it
 // costs the whole table, because the areas follow each other, and the log is not ordered by token.
-func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
+func (in *Integrity) narrowToSeries(d *Damage, first, last []byte) {
 	id := keys.TableOf(first)
 	from, _, okFirst := seriesstore.ParseName(nil, first)
 	to, _, okLast := seriesstore.ParseName(nil, last)
-	if !st.Has(id) || keys.TableOf(last) != id || !okFirst || !okLast ||
+	if !in.series.Has(id) || keys.TableOf(last) != id || !okFirst || !okLast ||
 		seriesstore.AreaOf(first) != seriesstore.AreaOf(last) || from.Token == vnodes.MinToken {
 		return
 	}
-	if st.enter() != nil {
+	if in.enter() != nil {
 		return
 	}
-	defer st.leave()
+	defer in.leave()
 	span := Span{id, from.Token, to.Token}
-	areas, err := st.Bounds(id, span.Range())
+	areas, err := in.series.Bounds(id, span.Range())
 	if err != nil { // further damage hides the other areas
 		return
 	}
@@ -79,10 +79,10 @@ func (st *seriesTables) narrowToSeries(d *Damage, first, last []byte) {
 
 // cutOtherAreas removes the lost tokens from all areas of their series tables: the damage may have held a deletion of
 // what they have there. REQUIRES: all stripes, and the turns of these tables.
-func (st *seriesTables) cutOtherAreas(damage []Damage) (err error) {
+func (in *Integrity) cutOtherAreas(damage []Damage) (err error) {
 	for _, d := range damage {
 		for _, cut := range d.allAreas {
-			err = errors.Join(err, st.db.DeleteRange(cut.Start, cut.End, pebble.NoSync))
+			err = errors.Join(err, in.db.DeleteRange(cut.Start, cut.End, pebble.NoSync))
 		}
 	}
 	return err

@@ -37,7 +37,7 @@ func repairSeries(t *testing.T, fs disk.FS, dir string, before []readRow) (left 
 		t.Fatalf("%v: %v", damage, err)
 	}
 	e = openSeriesTest(t, fs, gauges(), 0)
-	lost := must(e.Integrity.Lost())
+	lost := must(e.Lost())
 	want := slices.DeleteFunc(slices.Clone(before), func(r readRow) bool {
 		return slices.ContainsFunc(lost, func(s Span) bool { return s.Meets(new(partition(seriesTable, r.key))) })
 	})

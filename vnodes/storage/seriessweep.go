@@ -50,7 +50,7 @@ func (s *sweep) countSeries(ctx context.Context, pace pacer) (dirty bool, err er
 	var chunk series.Chunk
 	for more := true; more && err == nil; {
 		read := 0
-		scan, err := s.e.OpenSeries(ctx, &spec)
+		scan, err := SeriesReader{s.e}.OpenSeries(ctx, &spec)
 		if err != nil {
 			return false, err
 		}

@@ -16,16 +16,17 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/seriesstore"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
+	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // seriesTables connects series tables (package seriesstore) with the engine's writes, reads and seals.
 type seriesTables struct {
-	part
+	*engineCore
 	seriesstore.Tables
 	seals *seals
 }
 
-func (st *seriesTables) init(e *Engine, headBytes int64) {
+func (st *seriesTables) init(e *Store, headBytes int64) {
 	st.engineCore, st.seals = &e.engineCore, &e.seals
 	st.Init(seriesstore.Options{Store: seriesHost{partStore{e}}, Jobs: e.jobs, Logger: e.logger, Closing: &e.closing, HeadBytes: headBytes})
 }
@@ -46,7 +47,7 @@ func (st *seriesTables) load(o *Options) (err error) {
 // DefineSeries says which storage ids are series tables. Call it before ChangeTables names a new one, and whenever a
 // definition changes. The store remembers a series table until it is dropped, so a copy of the store can be read without
 // this call. From the first series table on, older releases refuse the store.
-func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) (err error) {
+func (e *Store) DefineSeries(tables map[row.StorageID]series.Definition) (err error) {
 	if len(tables) == 0 {
 		return nil
 	}
@@ -75,7 +76,7 @@ func (e *Engine) DefineSeries(tables map[row.StorageID]series.Definition) (err e
 
 // define is called with Engine.mu held.
 func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
-	t := st.tables.Load().kinds.get(id)
+	t := st.table(id)
 	if !st.Has(id) && (t != nil || d.Window <= 0) {
 		return errors.New("it is an ordinary table, or has no window")
 	}
@@ -90,22 +91,10 @@ func (st *seriesTables) define(id row.StorageID, d series.Definition) error {
 var allTokens = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 
 // IsSeries reports whether a storage id is stored as a series table.
-func (e *Engine) IsSeries(id row.StorageID) bool { return e.series.Has(id) }
+func (e *Store) IsSeries(id row.StorageID) bool { return e.series.Has(id) }
 
 // AllowSeriesFormat4 lets the store write long chunks, and chunks of version 2. From the first on, earlier releases refuse it.
-func (e *Engine) AllowSeriesFormat4() { e.series.AllowFormat4() }
-
-// absent returns the series tables that were dropped and are not forgotten yet.
-func (st *seriesTables) absent() (ids []row.StorageID) {
-	tables := st.tables.Load()
-	for id := range st.All() {
-		if tables.kinds.get(id) == nil && id <= tables.highest {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
-}
+func (e *Store) AllowSeriesFormat4() { e.series.AllowFormat4() }
 
 // tokenIn is the token of the partition that a key of a table belongs to.
 func (t *table) tokenIn(key []byte) vnodes.Token {
@@ -131,14 +120,14 @@ type seriesHost struct{ partStore }
 func (s seriesHost) Verdict(err error) error     { return s.e.verdict(err) }
 func (s seriesHost) AdmitSpace() error           { return s.e.space.admit() }
 func (s seriesHost) RequireFormat4() error       { return s.e.raiseFormat(longFormat) }
-func (s seriesHost) Knows(id row.StorageID) bool { return s.e.tables.Load().kinds.get(id) != nil }
+func (s seriesHost) Knows(id row.StorageID) bool { return s.e.table(id) != nil }
 
 func (s seriesHost) FreeSpan(ctx context.Context, lower, upper []byte) error {
-	return s.e.dropper.freeSpan(ctx, lower, upper)
+	return s.e.compactor.freeSpan(ctx, lower, upper)
 }
 
 func (s seriesHost) Packed(id row.StorageID) {
-	if t := s.e.tables.Load().kinds.get(id); t != nil {
+	if t := s.e.table(id); t != nil {
 		t.zones.Touch() // other chunks have other write times to lose
 	}
 }
@@ -147,10 +136,8 @@ func (s seriesHost) Commit(id row.StorageID, b *pebble.Batch, mu sync.Locker, th
 	e, size := s.e, b.Len()
 	e.space.wrote(size)
 	e.pace.await(size)
-	stripe := &e.hot.stripes[0] // any: a drop takes all
-	stripe.RLock()
-	defer stripe.RUnlock()
-	if tables := e.tables.Load(); tables.kinds.get(id) == nil && id <= tables.highest {
+	defer e.hot.lockAny()()
+	if tables := e.tables.Load(); tables.get(id) == nil && id <= tables.highest {
 		return storeapi.ErrDropped
 	}
 	mu.Lock()
@@ -158,9 +145,19 @@ func (s seriesHost) Commit(id row.StorageID, b *pebble.Batch, mu sync.Locker, th
 	if err := e.verdict(e.db.Apply(b, pebble.NoSync)); err != nil {
 		return err
 	}
-	if t := e.tables.Load().kinds.get(id); t != nil {
+	if t := e.table(id); t != nil {
 		t.unflushed.written.Add(uint64(size))
 	}
 	then()
 	return nil
+}
+
+// hasSamples reports whether a read with ReadSpec.Samples is of a kind that gets them.
+func (st *seriesTables) hasSamples(spec *storeapi.ReadSpec) bool {
+	s := st.All()[spec.Storage]
+	if s == nil || spec.Reverse || spec.NoRows || spec.Count || spec.Match != nil || spec.Local.Until != nil || len(spec.Slices) == 0 {
+		return false
+	}
+	d := s.Definition()
+	return !d.Desc && d.Time != types.Timeuuid
 }

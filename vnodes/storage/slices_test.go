@@ -23,7 +23,7 @@ func TestLongWorkWaitsWithoutLocks(t *testing.T) {
 	}
 	apply(t, e, ms...)
 	check(t, e.Flush(t.Context()))
-	memory := e.tables.Load().kinds.get(memoryTable).memory
+	memory := e.table(memoryTable).memory
 	waitsOf := func(work func(ctx context.Context)) int64 {
 		var waits atomic.Int64
 		s := sched.New(sched.Options{Cores: 1, Yield: func(bool) {

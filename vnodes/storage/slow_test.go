@@ -71,7 +71,7 @@ func sampleUntil(e *Engine, stalled bool, pause time.Duration) time.Duration {
 
 func TestSlowDiskIsTold(t *testing.T) {
 	watchedDisk(t, func(t *testing.T, e *Engine, fs *delayedFS, log *bytes.Buffer) {
-		f, err := (&guardFS{e: e, FS: fs}).Create("000001.sst", vfs.WriteCategoryUnspecified)
+		f, err := (&guardFS{e: e.Store, FS: fs}).Create("000001.sst", vfs.WriteCategoryUnspecified)
 		check(t, err)
 		check(t, f.SyncData())
 		fs.sync.Store(int64(12 * time.Second))

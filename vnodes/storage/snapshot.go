@@ -38,15 +38,15 @@ func (o *openSnapshots) outwait(ctx context.Context, upTo time.Time) bool {
 
 // Snapshot pins a consistent state to stream from. Close it: it keeps old versions and files alive.
 type Snapshot struct {
-	e    *Engine
+	e    *Store
 	snap *seriesstore.Snapshot // nil: the engine was closed already
 	loss *Loss                 // from before snap; a later cut removes rows from snapshots too
 }
 
 // NewSnapshot pins the current state (tables on disk; memory tables are read live). Of a closed engine it gives one
 // whose reads fail.
-func (e *Engine) NewSnapshot() *Snapshot {
-	s := &Snapshot{e: e, loss: e.Integrity.Loss()}
+func (e *Store) NewSnapshot() *Snapshot {
+	s := &Snapshot{e: e, loss: e.Loss()}
 	s.take(e.series.NewSnapshot)
 	return s
 }
@@ -59,9 +59,9 @@ func (s *Snapshot) take(pin func() *seriesstore.Snapshot) {
 	}
 	defer e.leave()
 	for {
-		before := e.doubt.glance(&e.doubt.all)
+		before := e.doubt.glanceAll()
 		s.snap = pin()
-		if before.sawAll(&e.doubt) || e.awaitPublished(context.Background()) != nil {
+		if before.sawAll() || e.awaitPublished(context.Background()) != nil {
 			break // of an engine that has failed nothing can be read
 		}
 		_ = s.snap.Close()

@@ -1,13 +1,11 @@
 package storage
 
 import (
-	"cmp"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -19,8 +17,6 @@ const (
 	// spacePeriod and spaceBytes say how often the free space is looked at.
 	spacePeriod = time.Second
 	spaceBytes  = 32 << 20
-	// noSpaceReport is how often the log repeats that the store waits for space.
-	noSpaceReport = 30 * time.Second
 )
 
 // spaceGuard refuses writes before the disk is full: Pebble itself can't meet ENOSPC in its log and live.
@@ -31,60 +27,23 @@ type spaceGuard struct {
 
 	borrowed atomic.Bool // a salvage has returned its space, so the next check requires only the floor
 
-	classOf func(*row.Mutation) storeapi.WriteClass
-
-	watched bool   // the file system tells its free space
-	room    func() // is told when there is room again
+	watched bool // the file system tells its free space
 	full    atomic.Bool
 	free    atomic.Uint64
 	total   atomic.Uint64
 	written atomic.Int64 // bytes since the last look
 	look    chan struct{}
-
-	reported atomic.Pointer[time.Time] // when the log last said that the store waits for space
 }
 
-func (o *Options) diskFloor() uint64 {
-	return cmp.Or(o.DiskFloor, uint64(o.withMemTables(defaultDiskFloor)))
-}
-
-// start looks for the first time and keeps looking, where the file system can tell.
-func (s *spaceGuard) start(e *Engine, o *Options) {
-	s.fs, s.dir, s.room, s.look = o.FS, o.Dir, o.Room, make(chan struct{}, 1)
-	if s.classOf = o.ClassOf; s.classOf == nil {
-		s.classOf = storeapi.ClassOf
-	}
+// start looks for the first time. If the guard is watched then, its owner has to check it every spacePeriod, and at look.
+func (s *spaceGuard) start(fs disk.FS, dir string, floor uint64) {
+	s.fs, s.dir, s.look = fs, dir, make(chan struct{}, 1)
 	if _, err := s.fs.GetDiskUsage(s.dir); err != nil {
 		return // a file system in memory
 	}
 	s.watched = true
-	s.floor = o.diskFloor()
-	if s.check() {
-		e.logger.Warn("storage: the disk is nearly full", "why", s.admit())
-	}
-	e.jobs.Go(func() { s.watch(e) })
-}
-
-func (s *spaceGuard) watch(e *Engine) {
-	ticker := time.NewTicker(spacePeriod)
-	defer ticker.Stop()
-	var idle idleFlush
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-ticker.C:
-			idle.look(e)
-		case <-s.look:
-		}
-		if was, now := s.full.Load(), s.check(); was != now {
-			e.logger.Warn("storage: free disk space crossed the "+
-				"reserve threshold", "writes_refused", now, "free_bytes", s.free.Load(), "floor_bytes", s.floor, "dir", s.dir)
-			if !now && s.room != nil {
-				s.room()
-			}
-		}
-	}
+	s.floor = floor
+	s.check()
 }
 
 // check measures. Writes are taken again only a quarter above the floor, so as not to flicker.
@@ -104,12 +63,6 @@ func (s *spaceGuard) check() (full bool) {
 	s.full.Store(full)
 	return full
 }
-
-// Room says why nothing that can be done without may be written to this disk now; nil: there is room.
-func (e *Engine) Room() error { return e.space.admit() }
-
-// FreeBytes is what was free on the disk a moment ago.
-func (e *Engine) FreeBytes() uint64 { return e.space.free.Load() }
 
 // admit refuses a write while the disk is full.
 func (s *spaceGuard) admit() error {
@@ -136,17 +89,61 @@ func (s *spaceGuard) ranOut() {
 	}
 }
 
-// reportNoSpace logs that the store can't go on until some space is free.
-func (e *engineCore) reportNoSpace(err error) {
-	last, now := e.space.reported.Load(), time.Now()
-	if (last == nil || now.Sub(*last) >= noSpaceReport) && e.space.reported.CompareAndSwap(last, &now) {
-		e.logger.Error("storage: the disk is full; waiting for space: delete other files, or enlarge the disk", "dir", e.dir, "err", err)
-	}
-}
-
 func (s *spaceGuard) kick() {
 	select {
 	case s.look <- struct{}{}:
 	default: // a look is due already
 	}
+}
+
+// newSpaceGuard returns the guard of a further disk, which its owner has to check now and then.
+func newSpaceGuard(fs disk.FS, dir string, floor uint64) *spaceGuard {
+	g := &spaceGuard{fs: fs, dir: dir, floor: floor}
+	g.check()
+	return g
+}
+
+func (s *spaceGuard) usage(name, dir string) storeapi.TablespaceUsage {
+	free := s.free.Load()
+	return storeapi.TablespaceUsage{Name: name, Dir: dir, Free: free, Total: s.total.Load(), Spare: max(free, s.floor) - s.floor, Full: s.full.Load()}
+}
+
+// Work that frees space continues on a full disk while so many eighths of the reserve are free. Each stage may use more
+// of the reserve than the stage before it, whose work it finishes.
+const (
+	eighthsToRetry   = 7 // on command, after a compaction has lost space
+	eighthsToHeal    = 6
+	eighthsToDelete  = 5
+	eighthsToSweep   = 4
+	eighthsToCompact = 3 // to begin, which flushes a memtable
+	eighthsForLogs   = 2 // a compaction is abandoned here, and Decided writes are refused
+)
+
+// admitFreeing is admit for work that frees space.
+func (s *spaceGuard) admitFreeing(eighths uint64) error {
+	if !s.full.Load() || s.hasEighths(eighths) {
+		return nil
+	}
+	return s.admit()
+}
+
+func (s *spaceGuard) hasEighths(n uint64) bool { return s.freeNow() >= s.floor/8*n }
+
+// freeNow asks the file system for the free space.
+func (s *spaceGuard) freeNow() uint64 {
+	if usage, err := s.fs.GetDiskUsage(s.dir); err == nil {
+		return usage.AvailBytes
+	}
+	return s.free.Load()
+}
+
+// admitClass is admit for a write that may use the reserve.
+func (s *spaceGuard) admitClass(class storeapi.WriteClass) error {
+	switch class {
+	case storeapi.Deleting:
+		return s.admitFreeing(eighthsToDelete)
+	case storeapi.Decided:
+		return s.admitFreeing(eighthsForLogs)
+	}
+	return s.admit()
 }

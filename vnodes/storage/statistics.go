@@ -12,14 +12,14 @@ import (
 
 // Statistics is the part of the engine that saves the tables' zones (package zones), and reports on dead data.
 type Statistics struct {
-	part
+	*engineCore
 	seals  *seals
 	loaded map[row.StorageID]*zones.Saved // of the tables that ChangeTables has not named yet; Engine.mu guards it
 }
 
 // Of returns a table's statistics at a timestamp, without reading from disk. An unknown table has the zero value.
 func (st *Statistics) Of(id row.StorageID, now int64) (s storeapi.TableStatistics) {
-	t := st.tables.Load().kinds.get(id)
+	t := st.table(id)
 	if t == nil {
 		return s
 	}
@@ -30,13 +30,13 @@ func (st *Statistics) Of(id row.StorageID, now int64) (s storeapi.TableStatistic
 
 // MuchExpired reports whether a third of a table is values that have expired at a time, in unix seconds.
 func (st *Statistics) MuchExpired(id row.StorageID, now int64) bool {
-	t := st.tables.Load().kinds.get(id)
+	t := st.table(id)
 	return t != nil && t.zones.MuchExpired(now)
 }
 
 // Forget makes the next sweep of a table read all of it.
 func (st *Statistics) Forget(id row.StorageID) {
-	if t := st.tables.Load().kinds.get(id); t != nil {
+	if t := st.table(id); t != nil {
 		t.zones.Forget(allTokens)
 	}
 }

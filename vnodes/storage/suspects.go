@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
 	"github.com/nodedb/nodedb/vnodes/storage/direct"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/storefile"
@@ -25,14 +25,13 @@ import (
 // suspects are the SSTables and blob files that may be damaged. A file stays a suspect until Examine finds it sound, or
 // no longer in use.
 type suspects struct {
-	heal  bool          // Options.Heal
-	added chan struct{} // capacity 1
+	heal  bool           // Options.Heal
+	added chan struct{}  // capacity 1
+	fs    *tablespace.FS // nil: the node has no tablespaces
 	// onRetry is called for each compaction that fails on damage, while a cut waits for compactions.
 	onRetry atomic.Pointer[func()]
 	// retryDue replaces direct.InRetriedJob with an unknown Pebble: the first failed read after a failed job is its retry.
 	retryDue atomic.Bool
-	// bounds are the first keys and the ends of the SSTables that are being cut, ascending.
-	bounds atomic.Pointer[[][]byte]
 
 	mu    sync.Mutex
 	files map[uint64]bool // by number; true if a read or a compaction has failed on the file
@@ -70,12 +69,6 @@ func (s *suspects) clear(number uint64) {
 	delete(s.files, number)
 }
 
-// Suspect has the next Examine verify the SSTable or blob file with the base name of a path. It does not block.
-func (in *Integrity) Suspect(path string) { in.suspects.report(path, false) }
-
-// Suspected signals that Examine has something new to verify. It has one receiver.
-func (in *Integrity) Suspected() <-chan struct{} { return in.suspects.added }
-
 // metDamage reports that a data file can't be read. Unless the engine heals, it stops. The result does not wrap the
 // cause, because Pebble 2.1.7 panics when it meets corruption while it opens a blob file.
 func (e *engineCore) metDamage(path string, cause error) error {
@@ -87,9 +80,9 @@ func (e *engineCore) metDamage(path string, cause error) error {
 	}
 	if e.suspects.heal {
 		e.suspects.report(path, true)
-		return fmt.Errorf("%w: %s: %s", storeapi.ErrDamaged, e.placement.realPath(path), cause.Error())
+		return fmt.Errorf("%w: %s: %s", storeapi.ErrDamaged, e.suspects.realPath(path), cause.Error())
 	}
-	err := fmt.Errorf("%w: %s: %s", storeapi.ErrCorrupt, e.placement.realPath(path), cause.Error())
+	err := fmt.Errorf("%w: %s: %s", storeapi.ErrCorrupt, e.suspects.realPath(path), cause.Error())
 	e.fail(err)
 	return err
 }
@@ -116,33 +109,6 @@ func (s *suspects) untilStarved(ctx context.Context) (_ context.Context, stop fu
 		s.onRetry.Store(nil)
 		cancel(nil)
 	}
-}
-
-// isolate has flushes and compactions end their files at the bounds of damaged SSTables. Otherwise the key that renew
-// writes would share a file with distant writes, and all that lies between them would be rewritten. Calls must not overlap.
-func (s *suspects) isolate(damage []Damage) (stop func()) {
-	var bounds [][]byte
-	for _, d := range damage {
-		if d.table != nil {
-			last := d.table.Largest.UserKey
-			bounds = append(bounds, d.table.Smallest.UserKey, keys.ImmediateSuccessor(nil, last[:keys.Split(last)]))
-		}
-	}
-	slices.SortFunc(bounds, bytes.Compare)
-	s.bounds.Store(&bounds)
-	return func() { s.bounds.Store(nil) }
-}
-
-// span returns where files that begin at start have to end, which is no later than end. A nil end is no bound.
-func (s *suspects) span(start, end []byte) []byte {
-	if bounds := s.bounds.Load(); bounds != nil {
-		for _, bound := range *bounds {
-			if bytes.Compare(start, bound) < 0 {
-				return earlierEnd(end, bound)
-			}
-		}
-	}
-	return end
 }
 
 // awaitsCompaction reports whether a cut waits for the compaction of a damaged file.
@@ -193,56 +159,20 @@ func (f *suspectedFile) ReadAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
-// Examine verifies the suspected files, and returns their damage. It also verifies the files that CutOutDamage would
-// have to split, so that the result can be passed to it.
-func (in *Integrity) Examine(ctx context.Context) (damage []Damage, err error) {
-	if err := in.enter(); err != nil {
-		return nil, err
+// realPath returns where an SSTable of the store is.
+func (s *suspects) realPath(name string) string {
+	if s.fs == nil {
+		return name
 	}
-	defer in.leave()
-	suspected, seen := in.suspects.all(), map[uint64]bool{}
-	for next := slices.Sorted(maps.Keys(suspected)); len(next) > 0; {
-		so, err := in.ScrubFiles(ctx, next, func(*Scrubbed, int) error { return nil })
-		if err != nil {
-			return nil, err
-		}
-		damage = append(damage, so.Damage...)
-		for _, number := range next {
-			if seen[number] = true; !isAmong(number, so.Damage) {
-				in.suspects.clear(number)
-			}
-		}
-		split, err := in.splitBy(possibleCuts(damage))
-		if err != nil {
-			return nil, err
-		}
-		next = slices.DeleteFunc(numbersOf(split), func(number uint64) bool { return seen[number] })
-	}
-	if len(damage) > 0 {
-		if err := in.placement.checkPresent(); err != nil { // its files are not damaged, and will be back
-			return nil, err
-		}
-	}
-	for i := range damage {
-		number, _ := storefile.Number(damage[i].File)
-		damage[i].Met = suspected[number]
-	}
-	return damage, nil
+	return s.fs.Path(name)
 }
 
-// isAmong reports whether a file is one of the damaged ones.
-func isAmong(number uint64, damage []Damage) bool {
-	return slices.ContainsFunc(damage, func(d Damage) bool {
-		damaged, ok := storefile.Number(d.File)
-		return ok && damaged == number
-	})
-}
-
-// numbersOf returns the numbers of the files that hold some SSTables, ascending.
-func numbersOf(files []pebble.SSTableInfo) (numbers []uint64) {
-	for i := range files {
-		numbers = append(numbers, uint64(files[i].BackingSSTNum))
+// checkPresent returns an error if the disk of a tablespace is not mounted.
+func (s *suspects) checkPresent() (err error) {
+	if s.fs != nil {
+		for _, t := range s.fs.Tablespaces() {
+			err = errors.Join(err, s.fs.CheckPresent(t.Dir))
+		}
 	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
+	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -16,7 +15,6 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
-	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storage/zones"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -28,33 +26,17 @@ var (
 	// sweepBytes are looked at in one step, and sweepKeys rewritten at most: all writers wait for that, some 100 µs.
 	sweepBytes = sizes.Vary("storage.sweepBytes", 64<<10, 64)
 	sweepKeys  = sizes.Vary("storage.sweepKeys", 128, 1)
-	// worthCompacting is the least garbage for which a compaction follows a sweep. Less is left to Pebble's own.
-	worthCompacting = sizes.Vary[int64]("storage.worthCompacting", 1<<20, 1<<10)
 )
 
-func samePurge(a, b *row.Purge) bool {
-	return a.Horizon == b.Horizon && slices.Equal(a.Split, b.Split) &&
-		slices.Equal(a.Dropped, b.Dropped) && len(a.Loose) == len(b.Loose) && slices.Equal(a.KeepsNulls, b.KeepsNulls)
-}
-
-// Hide has reads of a table leave out what is purged, whether a sweep has passed or not: replicas answer alike.
-func (e *Engine) Hide(id row.StorageID, p row.Purge) {
-	t := e.tables.Load().kinds.get(id)
-	if t == nil {
-		return
-	}
-	defer e.dead.BeginHiding(id, t.purge.Load(), &p)()
-	if was := t.purge.Swap(&p); was == nil || !samePurge(was, &p) {
-		t.version.raiseAll()
-	}
-}
+// Sweeper removes purged tombstones and expired values.
+type Sweeper struct{ *Store }
 
 // sweep is one walk over some zones of a table (package zones).
 //
 // A step looks at keys while it holds nothing, then rewrites those that have something to lose, by what they hold then, while it keeps all writers out (invariant 3 of Engine).
 // Nothing of it is synced: a crash brings back what reads hide. A header is rewritten behind the last of its rows, so that no crash uncovers one.
 type sweep struct {
-	e     *Engine
+	e     *Store
 	t     *table
 	loss  *Loss     // of its beginning
 	purge row.Purge // its Horizon follows the key at hand: see useHorizonOf
@@ -89,7 +71,7 @@ type doomedKey struct {
 // pace is told what each step has read, and may wait. All tombstones that were worth a round are gone afterwards.
 // Other dead data goes where there is much of it, and from one more zone. The census estimates the unread zones.
 // REQUIRES: nothing that a purged deletion covers is on its way here.
-func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace pacer) (storeapi.Census, error) {
+func (e Sweeper) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, limit int64, pace pacer) (storeapi.Census, error) {
 	if err := e.enter(); err != nil {
 		return storeapi.Census{}, err
 	}
@@ -103,8 +85,8 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	}
 	defer t.zones.EndTurn()
 	limit = min(limit, now)
-	s := sweep{e: e, t: t, purge: p, second: time.UnixMicro(now).Unix()}
-	if s.loss = e.Integrity.Loss(); s.loss.concerns(id) {
+	s := sweep{e: e.Store, t: t, purge: p, second: time.UnixMicro(now).Unix()}
+	if s.loss = e.Loss(); s.loss.concerns(id) {
 		return storeapi.Census{}, storeapi.ErrLost
 	}
 	s.dead = row.Purge{Horizon: now, Dropped: p.Dropped, Hidden: p.Hidden, KeepsNulls: p.KeepsNulls}
@@ -114,15 +96,15 @@ func (e *Engine) Sweep(ctx context.Context, id row.StorageID, p row.Purge, now, 
 	}
 	freed, err := s.sweepZones(ctx, pace)
 	if err == nil && s.longest != nil {
-		err = e.dropper.dropFiles(ctx, s.longest.from, s.longest.to)
+		err = e.compactor.dropFiles(ctx, s.longest.from, s.longest.to)
 	}
 	if freed > 0 {
-		e.blobs.leftGarbage(id)
+		e.hooks.Blobs.LeftGarbage(id)
 	}
 	census := t.zones.Census(now, limit)
 	census.Freed = freed
 	if err == nil || errors.Is(err, storeapi.ErrDiskFull) { // a compaction makes room for the next sweep
-		err = errors.Join(err, e.compactor.afterSweep(ctx, t), e.Statistics.save(t, false))
+		err = errors.Join(err, e.afterSweep(ctx, t), e.Statistics.save(t, false))
 	}
 	return census, err
 }
@@ -217,12 +199,10 @@ func (s *sweep) useHorizonOf(key []byte) {
 
 // open makes a cursor while no write is under way, so that no flush hides a row from it (published.go): that row would outlive its header's deletion.
 func (s *sweep) open(from, upper []byte) (cursor, error) {
-	if s.t.memory != nil {
-		return newMemCursor(s.t.memory, from, upper, false), nil
+	if s.t.memory == nil {
+		defer s.e.hot.lockAll()()
 	}
-	defer s.e.hot.lockAll()()
-	it, err := lend.Iter(s.e.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: upper}))
-	return &pebbleCursor{it: it, blobs: &s.e.blobs, keeps: true}, err // readDoomed reads them again
+	return s.e.openCursor(s.t, from, upper, true) // readDoomed reads them again
 }
 
 // look is the first half of a step.
@@ -444,23 +424,14 @@ func (s *sweep) fill(b *pebble.Batch, values [][]byte) error {
 }
 
 func (s *sweep) rewriteMemory(t *memTable) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	defer t.lock()()
 	if s.reopened() {
 		return storeapi.ErrReopened
 	}
 	for i := range s.doomed {
-		item, ok := t.tree.Get(memItem{key: s.doomed[i].key})
-		if !ok {
-			continue
-		}
-		switch kept, err := s.kept(&s.doomed[i], item.value); {
-		case err != nil:
+		d := &s.doomed[i]
+		if err := t.rewrite(d.key, func(value []byte) ([]byte, error) { return s.kept(d, value) }); err != nil {
 			return err
-		case len(kept) == 0:
-			t.tree.Delete(item)
-		default:
-			t.tree.ReplaceOrInsert(memItem{key: item.key, value: kept})
 		}
 	}
 	return nil
@@ -500,5 +471,24 @@ func (s *sweep) endPartition() {
 		token, key, _ := keys.Parse(p.key[:0], p.prefix)
 		s.census.EndPartition(token, key, &p.before, max(0, p.ranges-1))
 		p.prefix, p.key, p.ranges = p.prefix[:0], key, 0
+	}
+}
+
+// freeExpired returns a row without the expired values that the sweep may free. It frees small ones too: repair stores
+// freed cells, and reads without a time would otherwise see replicas differ until the purge.
+func (s *sweep) freeExpired(v row.View) row.View {
+	expired := v.ExpiredAt(s.purge.FreeUpTo)
+	s.census.NextExpiry = min(s.census.NextExpiry, expired.Next)
+	if s.purge.FreeUpTo == 0 || expired.Cells == 0 {
+		return v
+	}
+	s.noteExpired(v)
+	return row.Free(nil, v, s.purge.FreeUpTo)
+}
+
+// noteExpired precedes the rewrite of a row. The index entries of its expired values become stale without a write.
+func (s *sweep) noteExpired(v row.View) {
+	if v.HasExpiry() {
+		s.e.hooks.Indexes.NoteMissed(s.t, 1)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/nodedb/nodedb/vnodes/base/fault"
-	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
 
 // sweepRead is hit after a sweep has read the keys that it rewrites, and before it keeps writers out.
@@ -51,23 +50,20 @@ func (s *sweep) tryLockDoomed() ([][]byte, func(), error) {
 
 func (s *sweep) readDoomed() (values [][]byte, err error) {
 	unlock := s.e.hot.lockAll() // As in open, no flush may hide a row.
-	it, err := lend.Iter(s.e.db.NewIter(nil))
+	cur, err := s.e.openCursor(s.t, nil, nil, false)
 	unlock()
 	if err != nil {
 		return nil, err
 	}
-	cur := pebbleCursor{it: it, blobs: &s.e.blobs}
-	defer func() { err = errors.Join(err, cur.close()) }()
+	defer func() { err = errors.Join(err, cur.close()) }() // which has the error of any seek
 	values = make([][]byte, len(s.doomed))
 	for i, d := range s.doomed {
-		if it.SeekPrefixGE(d.key) && bytes.Equal(it.Key(), d.key) {
+		if cur.seekPrefixGE(d.key) && bytes.Equal(cur.key(), d.key) {
 			value, err := cur.value()
 			if err != nil {
 				return nil, err
 			}
 			values[i] = append([]byte{}, value...)
-		} else if it.Error() != nil {
-			return nil, it.Error()
 		}
 	}
 	return values, sweepRead.Hit()

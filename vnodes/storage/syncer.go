@@ -9,7 +9,7 @@ import (
 
 // syncer is the part that makes writes durable, in commit order, and wakes the reads that wait for them.
 type syncer struct {
-	part
+	*engineCore
 	rows *rowCache // follows the durable writes; nil: none
 	sets *blobSets // collapses their large rows
 

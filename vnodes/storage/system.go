@@ -19,15 +19,15 @@ const maxSystemBytes = limits.System
 
 // GetSystem reads an entry of the system key space (metadata log, Paxos, identity); nil, nil when absent. The result is
 // the caller's.
-func (e *Engine) GetSystem(key string) ([]byte, error) {
+func (e *Store) GetSystem(key string) ([]byte, error) {
 	if err := e.enter(); err != nil {
 		return nil, err
 	}
 	defer e.leave()
 	for {
-		before := e.doubt.glance(&e.doubt.system)
+		before := e.doubt.glanceSystem()
 		value, err := e.getSystem(key)
-		if err != nil || before.sawAll(&e.doubt) {
+		if err != nil || before.sawAll() {
 			return value, err
 		}
 		if err := e.awaitPublished(context.Background()); err != nil {
@@ -50,7 +50,7 @@ func (e *engineCore) getSystem(key string) ([]byte, error) {
 // PutSystem writes entries atomically and returns when they are synced, whatever the mode. A full disk does not refuse
 // it: it is little, and what it carries (votes, identity) is what gets a node out of trouble. It must not be called
 // from a done of Apply.
-func (e *Engine) PutSystem(pairs ...storeapi.Pair) error {
+func (e *Store) PutSystem(pairs ...storeapi.Pair) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func (e *Engine) PutSystem(pairs ...storeapi.Pair) error {
 		return err
 	}
 	keys := systemKeysOf(b)
-	e.doubt.system.Add(1)
+	e.doubt.beginSystem()
 	err = e.db.ApplyNoSyncWait(b, pebble.Sync)
-	e.doubt.system.Add(doubtAge - 1)
+	e.doubt.endSystem()
 	if err == nil {
 		err = b.SyncWait()
 		e.syncLog()
@@ -104,7 +104,7 @@ func addPair(b *pebble.Batch, p storeapi.Pair) {
 // (the batch log). They have the class Deleting, so the caller has to refuse those that add data to a full disk.
 //
 // Errors: as Apply's.
-func (e *Engine) ApplySystem(pairs []storeapi.Pair, done func(error)) {
+func (e *Store) ApplySystem(pairs []storeapi.Pair, done func(error)) {
 	if err := e.enter(); err != nil {
 		done(err)
 		return
@@ -122,7 +122,7 @@ func (e *Engine) ApplySystem(pairs []storeapi.Pair, done func(error)) {
 }
 
 // encodeSystem adds system entries to a batch.
-func (e *Engine) encodeSystem(w *write, pairs []storeapi.Pair, class storeapi.WriteClass) error {
+func (e *Store) encodeSystem(w *write, pairs []storeapi.Pair, class storeapi.WriteClass) error {
 	if w.system = true; w.batch == nil {
 		w.batch = e.db.NewBatch()
 	}
@@ -142,7 +142,7 @@ func (e *Engine) encodeSystem(w *write, pairs []storeapi.Pair, class storeapi.Wr
 
 // ScanSystem calls f for the entries with a prefix, in key order, until it returns false. value is valid until f
 // returns.
-func (e *Engine) ScanSystem(prefix string, f func(key string, value []byte) bool) error {
+func (e *Store) ScanSystem(prefix string, f func(key string, value []byte) bool) error {
 	return e.ScanSystemFrom(prefix, "", f)
 }
 
@@ -158,7 +158,7 @@ func (e *engineCore) scanSpace(space byte, prefix, after string, f func(name str
 
 // ScanSystemRange is ScanSystem for the keys from start up to, but not including, end. Unlike a prefix, that keeps it
 // from stepping over the deleted entries behind the last one.
-func (e *Engine) ScanSystemRange(start, end string, f func(key string, value []byte) bool) error {
+func (e *Store) ScanSystemRange(start, end string, f func(key string, value []byte) bool) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
@@ -189,9 +189,9 @@ func (e *engineCore) scanBetween(all, lower, upper []byte, f func(name string, v
 // systemIterator stands for what was visible when it was made.
 func (e *engineCore) systemIterator(o *pebble.IterOptions) (lend.Iterator, error) {
 	for {
-		before := e.doubt.glance(&e.doubt.system)
+		before := e.doubt.glanceSystem()
 		it, err := lend.Iter(e.db.NewIter(o))
-		if err != nil || before.sawAll(&e.doubt) {
+		if err != nil || before.sawAll() {
 			return it, err
 		}
 		if err := errors.Join(it.Close(), e.awaitPublished(context.Background())); err != nil {
@@ -201,7 +201,7 @@ func (e *engineCore) systemIterator(o *pebble.IterOptions) (lend.Iterator, error
 }
 
 // ScanSystemFrom is ScanSystem that begins behind a key; "": at the first.
-func (e *Engine) ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error {
+func (e *Store) ScanSystemFrom(prefix, after string, f func(key string, value []byte) bool) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (e *Engine) ScanSystemFrom(prefix, after string, f func(key string, value [
 }
 
 // Sync returns once all that was written before the call is on disk, whatever the mode.
-func (e *Engine) Sync() error {
+func (e *Store) Sync() error {
 	if err := e.enter(); err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 // This file has the variants of PutSystem that don't wait for a sync.
 
 // StartPutSystem is PutSystem that calls done as Apply does. The pairs must stay as they are until then.
-func (e *Engine) StartPutSystem(pairs []storeapi.Pair, done func(error)) {
+func (e *Store) StartPutSystem(pairs []storeapi.Pair, done func(error)) {
 	if e.mode == SyncPeriodic { // the sync waiter doesn't wait for the disk
 		go func() { done(e.PutSystem(pairs...)) }()
 		return
@@ -44,9 +44,9 @@ func (e *engineCore) PutSystemUnsynced(pairs []storeapi.Pair) error {
 	if err != nil {
 		return err
 	}
-	e.doubt.system.Add(1)
+	e.doubt.beginSystem()
 	err = e.db.Apply(b, pebble.NoSync)
-	e.doubt.system.Add(doubtAge - 1)
+	e.doubt.endSystem()
 	if err = e.verdict(err); err != nil {
 		return err
 	}

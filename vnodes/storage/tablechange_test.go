@@ -24,12 +24,12 @@ func TestAChangeLeavesOtherTablesAlone(t *testing.T) {
 		return now
 	}
 	now := change(TableChange{Tables: map[row.StorageID]TableKind{added: Snappy}}, testTable, valueIndex.ID, added)
-	if now.indexes[valueIndex.ID] != index || index.gone.Load() || now.kinds.get(testTable).indexes.Load() == nil {
+	if now.indexes[valueIndex.ID] != index || index.gone.Load() || now.get(testTable).indexes.Load() == nil {
 		t.Error("a new table has changed the index of another")
 	}
 	change(TableChange{Tables: map[row.StorageID]TableKind{added: OnDisk}}, testTable, valueIndex.ID)
 	now = change(TableChange{Dropped: []row.StorageID{testTable}})
-	if now.kinds.count != 1 || len(now.indexes) != 0 || !index.gone.Load() {
-		t.Errorf("%d tables and the indexes %v are left", now.kinds.count, now.indexes)
+	if now.count != 1 || len(now.indexes) != 0 || !index.gone.Load() {
+		t.Errorf("%d tables and the indexes %v are left", now.count, now.indexes)
 	}
 }

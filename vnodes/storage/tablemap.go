@@ -64,3 +64,9 @@ func (m *tableMap) with(changed map[row.StorageID]*table) tableMap {
 	}
 	return tableMap{pages, count}
 }
+
+// isNew reports whether no ChangeTables has made the map.
+func (m *tableMap) isNew() bool { return m.pages == nil }
+
+// table returns a table as it is now, or nil.
+func (e *engineCore) table(id row.StorageID) *table { return e.tables.Load().get(id) }

@@ -22,7 +22,7 @@ func (u *unflushed) flushSucceeded() { u.flushed.Store(u.flushing.Load()) }
 // noteUnflushed passes an event of Pebble on to all tables.
 func (e *engineCore) noteUnflushed(event func(*unflushed)) {
 	if tables := e.tables.Load(); tables != nil {
-		for _, t := range tables.kinds.all {
+		for _, t := range tables.all {
 			event(&t.unflushed)
 		}
 	}
@@ -35,7 +35,7 @@ func (s *tableSet) noteWritten(ms []row.Mutation) {
 		for ; i < len(ms) && ms[i].Storage == id; i++ {
 			size += ms[i].Size()
 		}
-		if t := s.kinds.get(id); t != nil && t.memory == nil && t.series == nil {
+		if t := s.get(id); t != nil && t.memory == nil && t.series == nil {
 			t.unflushed.written.Add(uint64(size))
 		}
 	}
@@ -52,8 +52,8 @@ func (t *table) unflushedBytes() uint64 {
 
 // UnflushedBytes estimates what Size leaves out of a whole table: its writes in memtables, and the head of a series
 // table. They are not compressed yet, and a row counts once for each write.
-func (e *Engine) UnflushedBytes(id row.StorageID) uint64 {
-	if t := e.tables.Load().kinds.get(id); t != nil {
+func (e *Store) UnflushedBytes(id row.StorageID) uint64 {
+	if t := e.table(id); t != nil {
 		return t.unflushedBytes()
 	}
 	return 0

@@ -1,6 +1,10 @@
 package storage
 
-import "github.com/cockroachdb/pebble/v2"
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/base/metrics"
+)
 
 // Usage divides the store's disk space by purpose. Only Data and Unflushed follow the amount of data. Pebble keeps commit
 // log files for reuse, so their size depends on how much a node has written since it started, and differs between equal
@@ -30,8 +34,66 @@ func (e *Engine) Usage() Usage {
 	}
 	defer e.leave()
 	u := usageOf(e.db.Metrics())
-	for _, t := range e.tables.Load().kinds.all {
+	for _, t := range e.tables.Load().all {
 		u.Unflushed += t.unflushedBytes()
 	}
 	return u
+}
+
+// showPebble shows Pebble's own figures. Each is asked for at a scrape only.
+func (e *Engine) showPebble(r *metrics.Registry) {
+	show := func(name, help string, value func(*pebble.Metrics) float64) {
+		r.GaugeFunc(name, help, func() float64 {
+			if e.enter() != nil {
+				return 0
+			}
+			defer e.leave()
+			return value(e.db.Metrics())
+		})
+	}
+	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(usageOf(m).Total) })
+	show("nodedb_storage_data_bytes", "Disk space used by live SSTables and blob files.",
+		func(m *pebble.Metrics) float64 { return float64(usageOf(m).Data) })
+	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold large rows and the chunks of S3 objects.",
+		func(m *pebble.Metrics) float64 { return float64(m.BlobFiles.LiveSize) })
+	show("nodedb_storage_blob_garbage_bytes", "Deleted or overwritten rows and chunks that still take space in blob files, as of the last compaction.",
+		blobGarbageBytes)
+	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",
+		func(m *pebble.Metrics) float64 { return float64(usageOf(m).CommitLog) })
+	show("nodedb_storage_memtable_bytes", "Size of the memtables, including those being flushed.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
+	show("nodedb_storage_cache_bytes", "Size of the block cache.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Size) })
+	show("nodedb_storage_cache_hits", "Block cache hits since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
+	show("nodedb_storage_cache_misses", "Block cache misses since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
+	show("nodedb_storage_read_amplification", "Largest number of SSTables that a read of one row may have to consult.", func(m *pebble.Metrics) float64 { return float64(m.ReadAmp()) })
+	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", writtenBytes)
+	show("nodedb_storage_compaction_debt_bytes", "Estimated bytes that compaction has to rewrite to catch up.", func(m *pebble.Metrics) float64 {
+		return float64(m.Compact.EstimatedDebt)
+	})
+}
+
+// writtenBytes returns the bytes of all logs, SSTables and blob files that were written.
+func writtenBytes(m *pebble.Metrics) float64 {
+	n := m.WAL.BytesWritten
+	for i := range m.Levels {
+		n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
+		n += m.Levels[i].BlobBytesCompacted // flushes included
+	}
+	return float64(n)
+}
+
+// blobGarbageBytes estimates the disk space of unreferenced values. Pebble counts them before compression.
+func blobGarbageBytes(m *pebble.Metrics) float64 {
+	values := float64(m.BlobFiles.ValueSize)
+	compression := min(1, float64(m.BlobFiles.LiveSize)/max(values, 1))
+	return max(0, values-float64(m.BlobFiles.ReferencedValueSize)) * compression
+}
+
+// Backlog is how many compactions run, and how many bytes they are behind.
+func (e *Engine) Backlog() (running int64, debt uint64) {
+	if e.enter() != nil {
+		return 0, 0
+	}
+	defer e.leave()
+	m := e.db.Metrics()
+	return m.Compact.NumInProgress, m.Compact.EstimatedDebt
 }

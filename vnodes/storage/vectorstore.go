@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/sched"
+	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/rowkey"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
@@ -30,7 +32,7 @@ func (s vectorStore) Indexes() (all []*vectors.Index) {
 }
 
 func (s vectorStore) IndexFor(id row.StorageID, n *storeapi.Nearest) *vectors.Index {
-	t := s.e.tables.Load().kinds.get(id)
+	t := s.e.table(id)
 	if t == nil {
 		return nil
 	}
@@ -87,7 +89,7 @@ func (s vectorStore) AwaitWriters() {
 }
 
 // openVectors gives an index its vectors. was has those of the index's last definition, or is nil.
-func (si *Indexes) openVectors(x *index, was *vectors.Index) (err error) {
+func (e *Store) openVectors(x *index, was *vectors.Index) (err error) {
 	link := vectors.Link{
 		Ready: &x.ready, Gone: &x.gone, Place: &x.place,
 		StateKey: keys.AppendSystem(nil, keys.SpaceEngine, indexName(x.ID)),
@@ -96,9 +98,15 @@ func (si *Indexes) openVectors(x *index, was *vectors.Index) (err error) {
 			for _, key := range stale {
 				m.doubt(key, nil)
 			}
-			si.sweepSoon(m)
+			m.sweepSoon(e.hooks.Indexes)
 		},
 	}
-	x.vectors, err = si.vectors.Open(x.Index, link, was)
+	x.vectors, err = e.Vectors.Open(x.Index, link, was)
 	return err
 }
+
+// buildRetry is how long a build waits where it can't go on: the disk is full, say.
+const buildRetry = time.Second
+
+// buildRows bounds a page of any build of an index.
+var buildRows = sizes.Vary("storage.buildRows", 512, 1)

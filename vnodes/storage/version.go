@@ -34,7 +34,7 @@ func (v *version) total() uint64 {
 // Version gives a number that goes up with each change to a range of a table: writes, ingested files, deleted ranges, sweeps, and what Hide hides. Changes close to the range
 // raise it, too. So what was read after one call is what would be read before another that gives the same, but for writes that are not acknowledged yet.
 // Numbers of two engines say nothing of each other.
-func (e *Engine) Version(id row.StorageID, r vnodes.Range) (uint64, error) {
+func (e *Store) Version(id row.StorageID, r vnodes.Range) (uint64, error) {
 	if err := e.enter(); err != nil {
 		return 0, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
@@ -38,42 +39,42 @@ func (x *index) appendPlace(dst []byte, at *row.Position) []byte {
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and those of an allowance; Reverse is for one partition.
-func (si *Indexes) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
-	if err := si.enter(); err != nil {
+func (e *engineCore) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+	if err := e.enter(); err != nil {
 		return nil, err
 	}
-	defer si.leave()
+	defer e.leave()
 	for {
-		tables := si.tables.Load()
+		tables := e.tables.Load()
 		x := tables.indexes[spec.Storage]
 		if x == nil || x.Place == nil || x.gone.Load() {
 			return nil, fmt.Errorf("%w: view %d", storeapi.ErrDropped, spec.Storage)
 		}
 		if !x.ready.Load() {
-			if time.Since(x.since) > buildPatience || ctx.Err() != nil || sleep(si.jobs.Context(), buildLook) != nil {
+			if time.Since(x.since) > buildPatience || ctx.Err() != nil || background.Sleep(e.jobs.Context(), buildLook) != nil {
 				return nil, storeapi.ErrBuilding
 			}
 			continue
 		}
-		si.counts.reads.Add(1)
-		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.kinds.get(x.Table)}}
-		before := si.doubt.glance(&si.doubt.all)
-		v.dead = si.viewDead(si.db, x.ID)
-		v.owner, v.rows.core = si, si.engineCore
-		page, err := v.read(si.db, buf)
-		si.counts.entries.Add(uint64(v.work))
-		whole := before.sawAll(&si.doubt)
-		if err == nil && (!whole || si.doubt.inTable(x.Table) && v.found.inDoubt(&si.doubt)) {
-			err = si.awaitPublished(ctx) // and durable
+		e.counts.reads.Add(1)
+		v := viewReader{spec: spec, found: &matcher{index: x, walks: true}, rows: rowReader{ctx: ctx, t: tables.get(x.Table)}}
+		before := e.doubt.glanceAll()
+		v.dead = e.viewDead(e.db, x.ID)
+		v.owner, v.rows.core = e, e
+		page, err := v.read(e.db, buf)
+		e.counts.entries.Add(uint64(v.work))
+		whole := before.sawAll()
+		if err == nil && (!whole || e.doubt.inTable(x.Table) && v.found.inDoubt(&e.doubt)) {
+			err = e.awaitPublished(ctx) // and durable
 		}
-		si.sweepSoon(v.found) // also after a timeout
-		switch f := si.failed.Load(); {
+		v.found.sweepSoon(e.hooks.Indexes) // also after a timeout
+		switch f := e.failed.Load(); {
 		case f != nil:
 			return nil, *f
 		case err != nil && errors.Is(err, ctx.Err()):
 			return nil, err
 		case err != nil:
-			return nil, si.readError(fmt.Sprintf("read view %d", x.ID), err)
+			return nil, e.readError(fmt.Sprintf("read view %d", x.ID), err)
 		case whole && !v.found.lost():
 			return page, nil
 		}
@@ -82,7 +83,7 @@ func (si *Indexes) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []
 
 // viewReader reads one page of a view.
 type viewReader struct {
-	owner  *Indexes
+	owner  *engineCore
 	spec   *storeapi.ReadSpec
 	found  *matcher
 	rows   rowReader
@@ -229,7 +230,7 @@ func (v *viewReader) take(key, origin []byte) error {
 	at, ok := x.Place(r.at.Key, r.at.Clustering, cells, v.spec.Now)
 	if v.found.room = x.appendPlace(v.found.room[:0], &at); !ok || !bytes.Equal(v.found.room, key) {
 		v.found.doubt(key, origin)
-		v.owner.sweepBehind(v.found)
+		v.found.sweepBehind(v.owner.hooks.Indexes)
 		return nil
 	}
 	if !bytes.Equal(v.prefix, key[:n]) {
@@ -261,6 +262,11 @@ type rowReader struct {
 	frozen    bool            // from never changes
 	headerKey []byte          // of that header
 	header    *seekableHeader // nil: the next read of its partition loads it
+}
+
+// newRowReader returns a reader that uses the header cache.
+func (e *engineCore) newRowReader(ctx context.Context, from source, t *table) *rowReader {
+	return &rowReader{ctx: ctx, from: from, core: e, t: t}
 }
 
 // locate takes where the next row lies: its key without table and marker.
@@ -314,8 +320,10 @@ func (r *rowReader) keptHeader() (_ *seekableHeader, err error) {
 	return r.header, err
 }
 
-// Built reports whether all rows have their entries in an index or a view.
-func (si *Indexes) Built(id row.StorageID) bool {
-	x := si.tables.Load().indexes[id]
-	return x != nil && x.ready.Load()
+// isCovered reports whether the row that was read last lies under a partition or range tombstone.
+func (r *rowReader) isCovered() bool {
+	var page row.PageReader
+	page.Reset(r.page)
+	event, err := page.Next()
+	return err == nil && event == row.PagePartition && page.Header.Covering(r.at.Clustering) != row.NoDeletion
 }

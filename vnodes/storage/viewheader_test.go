@@ -31,7 +31,7 @@ func TestAReaderOfAPastStateKeepsTheRightHeader(t *testing.T) {
 		snapshot := s.db.NewSnapshot()
 		defer func() { check(t, snapshot.Close()) }()
 		r := rowReader{ctx: t.Context(), from: snapshot, frozen: true, core: &s.engineCore}
-		r.t = s.tables.Load().kinds.get(testTable)
+		r.t = s.table(testTable)
 		for parity, key := range partitions {
 			m := headerMutation(testTable, key, row.Header{Deletion: 3})
 			apply(t, s.Engine, m)

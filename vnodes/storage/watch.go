@@ -2,12 +2,13 @@ package storage
 
 import (
 	"bytes"
-	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
@@ -51,7 +52,7 @@ func (h *hotKeys) watch(key []byte) *keyWatch {
 	return w
 }
 
-func (w *keyWatch) stripe() *sync.RWMutex { return &w.keys.stripes[w.hash%stripeCount] }
+func (w *keyWatch) stripe() *sync.RWMutex { return w.keys.stripeOf(w.hash) }
 
 func (w *keyWatch) list() *watchList { return &w.keys.watches[w.hash%stripeCount] }
 
@@ -132,15 +133,44 @@ func (h *hotKeys) notePurgedRange(from, to []byte) {
 	}
 }
 
-// readPublished repeats a read of a partition until no flush can have hidden anything from it (published.go).
-func (e *engineCore) readPublished(slot uint16, read func() error) error {
-	for {
-		before := e.doubt.glance(&e.doubt.slots[slot].word)
-		if err := read(); err != nil || before.sawAll(&e.doubt) {
-			return err
-		}
-		if err := e.awaitPublished(context.Background()); err != nil {
-			return err
-		}
+// runWatch tells a sweep the lowest key that was written from some key on.
+type runWatch struct {
+	from []byte
+	mu   struct {
+		sync.Mutex
+		written []byte // nil: nothing
 	}
 }
+
+// lowest returns that key, or nil.
+func (r *runWatch) lowest() []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.written
+}
+
+// wrote notes a key. REQUIRES: a stripe is held since before the write was visible.
+func (r *runWatch) wrote(key []byte) {
+	if bytes.Compare(key, r.from) < 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.mu.written == nil || bytes.Compare(key, r.mu.written) < 0 {
+		r.mu.written = bytes.Clone(key)
+	}
+}
+
+// follow notes what a batch writes. Keys of later tables lie behind the run's end.
+func (r *runWatch) follow(b *pebble.Batch) {
+	for keys := b.Reader(); ; {
+		_, key, _, ok, err := keys.Next()
+		if !ok || err != nil {
+			return
+		}
+		r.wrote(key)
+	}
+}
+
+// errWatchInvalid says that a key has to be read again.
+var errWatchInvalid = errors.New("storage: the key was purged or replaced while it was read")

@@ -101,7 +101,7 @@ func (r *reader) readWholeBehind() error {
 
 // Ends returns the tokens and keys of the first and the last partition that a table has in a range. If it has none,
 // their keys are empty. REQUIRES: the table is on disk, and the range does not wrap.
-func (e *Engine) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boundary, err error) {
+func (e *Store) Ends(id row.StorageID, r vnodes.Range) (first, last vnodes.Boundary, err error) {
 	if err := e.enter(); err != nil {
 		return first, last, err
 	}

@@ -24,22 +24,22 @@ const (
 
 // afterSweep compacts the parts of a table that have much garbage. A lack of space doesn't fail the sweep, because
 // purging on all nodes would wait for that. REQUIRES: the turn of the table's zones.
-func (c *compactor) afterSweep(ctx context.Context, t *table) error {
-	if t.memory != nil || c.space.full.Load() && c.tables.Load().inBlobs[t.id] { // blob files have their own reclaimer
+func (e Sweeper) afterSweep(ctx context.Context, t *table) error {
+	if t.memory != nil || e.space.full.Load() && e.tables.Load().inBlobs[t.id] { // blob files have their own reclaimer
 		return nil
 	}
-	err := c.compactGarbage(ctx, t)
+	err := e.compactGarbage(ctx, t)
 	if errors.Is(err, storeapi.ErrDiskFull) {
-		c.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", t.id, "err", err)
+		e.logger.Warn("storage: cannot free the space of deleted rows yet", "storage_id", t.id, "err", err)
 		return nil
 	}
 	return err
 }
 
-func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
+func (e Sweeper) compactGarbage(ctx context.Context, t *table) error {
 	zm := &t.zones
 	if zm.Unsure {
-		size, err := c.db.EstimateDiskUsage(keys.TableSpan(t.id))
+		size, err := e.db.EstimateDiskUsage(keys.TableSpan(t.id))
 		if err != nil {
 			return err
 		}
@@ -48,25 +48,25 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	if !zm.Unsure && zm.Whole().Garbage < worthCompacting {
 		return nil
 	}
-	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(t.id)))
+	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(keys.TableSpan(t.id)))
 	if err != nil {
 		return err
 	}
 	groups := zm.Groups(levels[len(levels)-1])
 	// The SSTables of other tables hold rows in another form than the one that a sweep counts.
-	if t.series == nil && !c.tables.Load().inBlobs[t.id] {
-		if err := c.measure(ctx, zm, groups); err != nil {
+	if t.series == nil && !e.tables.Load().inBlobs[t.id] {
+		if err := e.measure(ctx, zm, groups); err != nil {
 			return err
 		}
 	}
 	zm.Unsure = false
 	var lacksRoom error
 	began := time.Now()
-	for _, g := range c.worthwhile(groups) {
-		if time.Since(began) > compactionsPerSweep && !c.space.full.Load() {
+	for _, g := range e.worthwhile(groups) {
+		if time.Since(began) > compactionsPerSweep && !e.space.full.Load() {
 			break
 		}
-		switch err := c.compact(ctx, g.Lower, g.Upper); {
+		switch err := e.compactor.compact(ctx, g.Lower, g.Upper); {
 		case errors.Is(err, storeapi.ErrDiskFull): // the next group may fit
 			lacksRoom = err
 		case err != nil:
@@ -78,28 +78,28 @@ func (c *compactor) compactGarbage(ctx context.Context, t *table) error {
 	return lacksRoom
 }
 
-func (c *compactor) worthwhile(groups []zones.Group) []zones.Group {
-	return zones.Worthwhile(groups, c.space.full.Load(), worthCompacting)
+func (e Sweeper) worthwhile(groups []zones.Group) []zones.Group {
+	return zones.Worthwhile(groups, e.space.full.Load(), worthCompacting)
 }
 
 // measure corrects the garbage of groups by the statistics of their SSTables. Pebble may have compacted the garbage
 // by itself, and an unknown zone may have garbage that no sweep has seen.
-func (c *compactor) measure(ctx context.Context, zm *zones.Map, groups []zones.Group) error {
-	flushed := len(c.worthwhile(groups)) > 0
+func (e Sweeper) measure(ctx context.Context, zm *zones.Map, groups []zones.Group) error {
+	flushed := len(e.worthwhile(groups)) > 0
 	if flushed {
-		if err := c.space.admitFreeing(eighthsToCompact); err != nil {
+		if err := e.space.admitFreeing(eighthsToCompact); err != nil {
 			return err
 		}
-		if err := c.flush(ctx); err != nil {
+		if err := e.Flush(ctx); err != nil {
 			return err
 		}
 	}
 	for i := range groups {
 		g := &groups[i]
-		if !zm.Unsure && (!flushed || !g.HasMuchGarbage(c.space.full.Load())) {
+		if !zm.Unsure && (!flushed || !g.HasMuchGarbage(e.space.full.Load())) {
 			continue
 		}
-		stored, err := c.storedBytes(g.Lower, g.Upper)
+		stored, err := e.storedBytes(g.Lower, g.Upper)
 		if err != nil {
 			return fmt.Errorf("storage: read the properties of SSTables: %w", err)
 		}
@@ -111,8 +111,8 @@ func (c *compactor) measure(ctx context.Context, zm *zones.Map, groups []zones.G
 }
 
 // storedBytes estimates the uncompressed size of all versions of the keys between two bounds in SSTables.
-func (c *compactor) storedBytes(lower, upper []byte) (stored int64, err error) {
-	levels, err := c.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties(),
+func (e Sweeper) storedBytes(lower, upper []byte) (stored int64, err error) {
+	levels, err := e.db.SSTables(pebble.WithKeyRangeFilter(lower, upper), pebble.WithProperties(),
 		pebble.WithApproximateSpanBytes())
 	for _, f := range slices.Concat(levels...) {
 		p := f.Properties

@@ -113,7 +113,7 @@ func (st *Statistics) save(t *table, closing bool) error {
 		return nil
 	}
 	value := t.zones.Encode(!entry.exists)
-	if value == nil || st.tables.Load().kinds.get(t.id) == nil {
+	if value == nil || st.table(t.id) == nil {
 		return nil
 	}
 	entry.exists, entry.savedAt = true, time.Now()
@@ -122,7 +122,7 @@ func (st *Statistics) save(t *table, closing bool) error {
 
 // saveAll is called by Close, after the last write.
 func (st *Statistics) saveAll() (err error) {
-	for _, t := range st.tables.Load().kinds.all {
+	for _, t := range st.tables.Load().all {
 		err = errors.Join(err, st.save(t, true))
 	}
 	return err

@@ -136,3 +136,13 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Sleep waits for a time, or until ctx ends.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

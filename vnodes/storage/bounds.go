@@ -1,0 +1,28 @@
+package storage
+
+import (
+	"bytes"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/nodedb/nodedb/vnodes/storage/keys"
+)
+
+// earlierEnd returns the earlier of an end (nil: none) and a key.
+func earlierEnd(end, key []byte) []byte {
+	if end == nil || bytes.Compare(key, end) < 0 {
+		return key
+	}
+	return end
+}
+
+// entriesWith returns the keys of the entries with a prefix.
+func entriesWith(space byte, prefix string) pebble.KeyRange {
+	start := keys.AppendSystem(nil, space, prefix)
+	end := bytes.Clone(start)
+	for end[len(end)-1] == 0xFF {
+		end = end[:len(end)-1]
+	}
+	end[len(end)-1]++
+	return pebble.KeyRange{Start: start, End: end}
+}
