@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -138,9 +139,9 @@ func (c *cluster) setView(epoch uint64, nodes []vnodes.Node, truncated int) {
 }
 
 func (m *testNode) setTables(catalog *schema.Catalog) {
-	kinds := map[row.StorageID]storage.TableKind{}
+	kinds := map[row.StorageID]core.TableKind{}
 	for _, t := range catalog.Stored() {
-		kinds[t.Storage] = storage.OnDisk
+		kinds[t.Storage] = core.OnDisk
 	}
 	if err := m.engine.SetTables(kinds, catalog.Highest); err != nil {
 		m.c.t.Fatal(err)
@@ -150,7 +151,7 @@ func (m *testNode) setTables(catalog *schema.Catalog) {
 // start opens the node's store, as it is, and its repairer.
 func (m *testNode) start() {
 	c := m.c
-	engine, err := storage.Open(storage.Options{FS: m.fs, Dir: "data", CacheBytes: 8 << 20, Logger: slog.New(slog.DiscardHandler),
+	engine, err := storage.Open(core.Options{FS: m.fs, Dir: "data", CacheBytes: 8 << 20, Logger: slog.New(slog.DiscardHandler),
 		Fatal: func(err error) { c.t.Errorf("fatal: %v", err) }})
 	if err != nil {
 		c.t.Fatal(err)

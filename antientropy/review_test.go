@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // An agreement is one of certain owners: a replica that owns the range since has not agreed to anything. Neither a record on disk nor one that another node
@@ -130,7 +130,7 @@ func TestRangesThatMovedAwayWait(t *testing.T) {
 		time.Sleep(target)
 		m.stop()
 		m.ended.Wait()
-		if err := m.engine.SetTables(map[row.StorageID]storage.TableKind{}, 9); err != nil { // the store knows of the drop, the catalog not yet
+		if err := m.engine.SetTables(map[row.StorageID]core.TableKind{}, 9); err != nil { // the store knows of the drop, the catalog not yet
 			t.Fatal(err)
 		}
 		m.repairer.Suspect(m.id)

@@ -13,11 +13,12 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 func TestScheduledBackupIsRetriedAndMadeUpFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight
-		store, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "store"})
+		store, err := storage.Open(core.Options{FS: disk.Crashable(), Dir: "store"})
 		if err != nil {
 			t.Fatal(err)
 		}

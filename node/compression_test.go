@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 func TestCompressionIsAsTheTableSays(t *testing.T) {
@@ -14,15 +14,15 @@ func TestCompressionIsAsTheTableSays(t *testing.T) {
 	ask("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", "CREATE TABLE k.t (p int PRIMARY KEY)")
 	for _, c := range []struct {
 		option string
-		want   storage.TableKind
+		want   core.TableKind
 	}{
-		{"{'enabled': false}", storage.Uncompressed},
-		{"{'class': 'ZstdCompressor', 'compression_level': 5}", storage.Zstd},
-		{"{'class': 'LZ4Compressor'}", storage.OnDisk},
-		{"{'class': 'org.apache.cassandra.io.compress.SnappyCompressor'}", storage.Snappy},
-		{"{'class': 'LZ4Compressor', 'chunk_length_in_kb': 64}", storage.OnDisk},
-		{"{'class': 'DeflateCompressor'}", storage.Zstd},
-		{"{'class': 'NoopCompressor'}", storage.Uncompressed},
+		{"{'enabled': false}", core.Uncompressed},
+		{"{'class': 'ZstdCompressor', 'compression_level': 5}", core.Zstd},
+		{"{'class': 'LZ4Compressor'}", core.OnDisk},
+		{"{'class': 'org.apache.cassandra.io.compress.SnappyCompressor'}", core.Snappy},
+		{"{'class': 'LZ4Compressor', 'chunk_length_in_kb': 64}", core.OnDisk},
+		{"{'class': 'DeflateCompressor'}", core.Zstd},
+		{"{'class': 'NoopCompressor'}", core.Uncompressed},
 	} {
 		ask("ALTER TABLE k.t WITH compression = " + c.option)
 		if table, _ := n.cluster.Catalog().Table("k", "t"); kindOf(table) != c.want {

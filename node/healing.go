@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -52,7 +53,7 @@ func healStore(ctx context.Context, o Options, dir *healing.Directory) (err erro
 		return errors.Join(dir.CountIncident(), dir.CheckLimit())
 	case errors.Is(damage, admin.ErrDataLoss):
 		return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, found.Damaged[0].File, damage)
-	case damage != nil && !errors.Is(damage, storeapi.ErrCorrupt) && !errors.Is(damage, storage.ErrNoStore):
+	case damage != nil && !errors.Is(damage, storeapi.ErrCorrupt) && !errors.Is(damage, integrity.ErrNoStore):
 		return fmt.Errorf("the store is damaged, and its repair has failed: %w", damage)
 	case damage == nil:
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -62,22 +62,22 @@ func keyValue(t *schema.Table, c *schema.Column) func(key, _ []byte, _ row.View,
 }
 
 // kindOf says how storage keeps a table. Pebble has neither LZ4 nor Deflate: its default stands in for the one, Zstd for the other.
-func kindOf(t *schema.Table) storage.TableKind {
+func kindOf(t *schema.Table) core.TableKind {
 	if t.Options.Memory {
-		return storage.InMemory
+		return core.InMemory
 	}
 	switch t.Options.Compressor() {
 	case "", "NoopCompressor":
 		if strings.HasSuffix(t.Name, schema.ChunksSuffix) && schema.BucketChunks.Fits(t) {
-			return storage.InBlobFiles
+			return core.InBlobFiles
 		}
-		return storage.Uncompressed
+		return core.Uncompressed
 	case "SnappyCompressor":
-		return storage.Snappy
+		return core.Snappy
 	case "ZstdCompressor", "DeflateCompressor":
-		return storage.Zstd
+		return core.Zstd
 	}
-	return storage.OnDisk
+	return core.OnDisk
 }
 
 // Built is for system.built_views.

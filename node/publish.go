@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 var storeChanged = fault.New("node/store-changed")
@@ -129,7 +130,7 @@ func flushRewritten(engine *storage.Engine, before, now *schema.Catalog) error {
 
 // changeTables tells the store how a catalog differs from the one that it has. before is nil at the start.
 func changeTables(engine *storage.Engine, before, now *schema.Catalog) error {
-	change := storage.TableChange{Tables: map[row.StorageID]storage.TableKind{}, Highest: now.Highest}
+	change := core.TableChange{Tables: map[row.StorageID]core.TableKind{}, Highest: now.Highest}
 	definitions := map[row.StorageID]series.Definition{}
 	for was, t := range now.ChangesSince(before) {
 		if t == nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 const (
@@ -58,7 +59,7 @@ func RecheckData(ctx context.Context, fs disk.FS, data string) (doctor.Recheck, 
 
 // pendingRechecks also reports whether ranges are cut out, and wait for their salvage.
 func pendingRechecks(fs disk.FS, data string) (st *metalog.State, tables []string, cut bool, err error) {
-	e, err := storage.OpenToScrub(storage.Options{
+	e, err := storage.OpenToScrub(core.Options{
 		FS: fs, Dir: filepath.Join(data, "store"), SalvageDir: filepath.Join(data, "snapshots"),
 	})
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -363,7 +363,7 @@ func TestRecheckOfAnIndexNeedsNoOperator(t *testing.T) {
 	l := newLossy(t)
 	l.createFamily(3)
 	n := l.nodes[0]
-	lost := storage.Span{Storage: l.table("p").DerivedStorages()[0], First: vnodes.MinToken, Last: vnodes.MaxToken}
+	lost := lostspan.Span{Storage: l.table("p").DerivedStorages()[0], First: vnodes.MinToken, Last: vnodes.MaxToken}
 	if healing.IsOnlyCopy(n.log.State(), n.cluster.self, lost) {
 		t.Error("claims count as the only copy")
 	}

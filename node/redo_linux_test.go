@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -58,7 +58,7 @@ func TestACommitOutlivesTheLossOfItsRow(t *testing.T) {
 			n.topology.Rebuilder.MarkPending(n.cluster.Catalog())
 			n.topology.Rebuilder.Refill(t.Context())
 		} else {
-			must(n.topology.Rebuilder.Regain(t.Context(), storage.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
+			must(n.topology.Rebuilder.Regain(t.Context(), lostspan.Span{Storage: table.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken}))
 		}
 		for key, want := range map[string]bool{"committed": true, "open": false} {
 			page, err := n.engine.Read(t.Context(), &storeapi.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Now: 1}, nil)

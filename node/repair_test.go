@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -44,7 +44,7 @@ func TestRepairMendsTheEntriesOfAnotherNode(t *testing.T) {
 	catalog := nodes[2].cluster.Catalog()
 	table, _ := catalog.Table("k", "t")
 	keep := func(indexes []storeapi.Index) {
-		if err := nodes[2].engine.SetTables(map[row.StorageID]storage.TableKind{table.Storage: storage.OnDisk}, catalog.Highest, indexes...); err != nil {
+		if err := nodes[2].engine.SetTables(map[row.StorageID]core.TableKind{table.Storage: core.OnDisk}, catalog.Highest, indexes...); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -26,7 +26,7 @@ type reservePolicy struct {
 	refused map[string]bool // the drafts that this replica had no room for; the other replicas complete them
 }
 
-// classOf is storage.Options.ClassOf.
+// classOf is core.Options.ClassOf.
 func (p *reservePolicy) classOf(m *row.Mutation) storeapi.WriteClass {
 	v := p.view()
 	for _, d := range v.Catalog.Drafts() {
@@ -83,7 +83,7 @@ func (p *reservePolicy) admitStaging(c *schema.Catalog, target *schema.Table, ms
 		size, _ := p.engine.Size(id, vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}) // it may just have been dropped
 		staged += size
 	}
-	if !storage.ReserveOf(p.engine).FitsDecided(staged) {
+	if !p.engine.Reserve().FitsDecided(staged) {
 		return fmt.Errorf("%w: no room to commit %d MiB of large transactions; free some space, or change fewer rows at a time",
 			storeapi.ErrDiskFull, staged>>20)
 	}
@@ -93,7 +93,7 @@ func (p *reservePolicy) admitStaging(c *schema.Catalog, target *schema.Table, ms
 // admit returns the error with which the data directory, or a table's tablespace, refuses mutations because it is full.
 // The id 0 stands for the data directory alone.
 func (p *reservePolicy) admit(id row.StorageID, ms []row.Mutation) error {
-	reserve := storage.ReserveOf(p.engine)
+	reserve := p.engine.Reserve()
 	if reserve.Admit(id, storeapi.Growing) == nil {
 		return nil
 	}

@@ -10,15 +10,15 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/tablespaces"
 )
 
 // placementsOf returns the tables that name a tablespace.
-func placementsOf(c *schema.Catalog, clock *clock.HLC) map[row.StorageID]storage.Placement {
-	all := map[row.StorageID]storage.Placement{}
+func placementsOf(c *schema.Catalog, clock *clock.HLC) map[row.StorageID]tablespaces.Placement {
+	all := map[row.StorageID]tablespaces.Placement{}
 	for _, t := range c.Having(schema.WithTablespace) {
 		name, after := t.Options.Tablespace()
-		p := storage.Placement{Tablespace: name}
+		p := tablespaces.Placement{Tablespace: name}
 		if after > 0 {
 			p.Before = func() int64 { return t.Series.TickOf(time.UnixMicro(clock.Steady()).Add(-after)) }
 		}

@@ -43,6 +43,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -61,16 +62,16 @@ func (n *instance) openSecurity() (err error) {
 }
 
 func (n *instance) openStore() error {
-	mode := storage.SyncBatch
+	mode := core.SyncBatch
 	if n.Config.CommitlogSync == "periodic" {
-		mode = storage.SyncPeriodic
+		mode = core.SyncPeriodic
 	}
 	siblings := storeSiblings()
 	if n.Config.Replace != "" { // a new store is meant, and takes over the hints and snapshots of the old one
 		siblings = nil
 	}
 	n.reserve = &reservePolicy{view: func() *view.View { return n.cluster.View() }, refused: map[string]bool{}}
-	engine, err := storage.Open(storage.Options{
+	engine, err := storage.Open(core.Options{
 		Heal: n.directory.Heals(), SalvageDir: filepath.Join(n.Config.Data, "snapshots"),
 		FS: n.FS, Dir: filepath.Join(n.Config.Data, "store"), Sync: mode, SyncPeriod: time.Duration(n.Config.CommitlogSyncPeriod),
 		OpenTables: n.files.Tables, CacheBytes: int64(n.Config.CacheSize), RowBytes: int64(n.Config.RowCacheSize), Logger: n.logger, Fatal: n.fatal, Metrics: n.metrics, Room: n.roomAgain,
@@ -248,7 +249,7 @@ func (n *instance) newReplica(incarnation uint64) *replica.Replica {
 		Grow: n.reserve.admitGrowth, Admission: &c.admission, Cork: &n.cork, Incarnation: incarnation,
 		LargestRow: n.engine.LargestRow, LargeReadBytes: n.memory.Total / 2,
 		Scheduler: n.jobs.Scheduler(), Reduce: exec.Reduce, ShortReaders: n.shares.Statements, WriteReads: n.engine.WriteReads,
-		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: storage.ReserveOf(n.engine),
+		Paxos: acceptor.Options{RoundsKept: time.Duration(n.Config.PaxosPurgeGracePeriod), Reserve: n.engine.Reserve(),
 			SyncedWrites: n.Config.CommitlogSync != "periodic", NewPin: n.engine.NewPin, Incomplete: n.topology.Outdated}})
 }
 
@@ -258,7 +259,7 @@ func (n *instance) extendCoordinator() {
 	n.index, n.hot = index.New(core), hot.New(core)
 	n.txn = txn.New(core, n.replica.Acceptor, n.index)
 	n.txn.DiskStalled = func() bool { return n.cluster.health.Stalled(n.cluster.self) }
-	n.txn.CommitRoom = func() error { return storage.ReserveOf(n.engine).Admit(0, storeapi.Decided) }
+	n.txn.CommitRoom = func() error { return n.engine.Reserve().Admit(0, storeapi.Decided) }
 	n.settings.tuneRequests(core, n.hints)
 	core.Serial, core.Indexes, core.Relief = n.txn, n.index, n.hot
 	n.cluster.coordinator, n.cluster.txn = core, n.txn

@@ -22,6 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -57,7 +58,7 @@ const startSeconds = 1_700_000_000
 
 func newOneNode(t testing.TB) *oneNode {
 	t.Helper()
-	store, err := storage.Open(storage.Options{
+	store, err := storage.Open(core.Options{
 		FS: disk.Crashable(), Dir: "d", Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 		Fatal: func(err error) { t.Errorf("storage stopped: %v", err) },
 	})
@@ -190,12 +191,12 @@ func (n *oneNode) ChangeSchema(_ context.Context, ch *schema.Change) (schema.Tar
 	if err != nil {
 		return target, "", err
 	}
-	tables := map[row.StorageID]storage.TableKind{}
+	tables := map[row.StorageID]core.TableKind{}
 	for _, k := range next.Keyspaces {
 		for t := range k.Tables.All() {
-			tables[t.Storage] = storage.OnDisk
+			tables[t.Storage] = core.OnDisk
 			if t.Options.Memory {
-				tables[t.Storage] = storage.InMemory
+				tables[t.Storage] = core.InMemory
 			}
 		}
 	}

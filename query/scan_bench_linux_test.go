@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -33,11 +34,11 @@ func scanEngine(b *testing.B) (*Engine, *Session) {
 	t, _ := n.Catalog().Table("ks", "t")
 	fs := disk.Crashable()
 	open := func() *storage.Engine {
-		store, err := storage.Open(storage.Options{FS: fs, Dir: "scan", Sync: storage.SyncPeriodic, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+		store, err := storage.Open(core.Options{FS: fs, Dir: "scan", Sync: core.SyncPeriodic, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 		if err != nil {
 			b.Fatal(err)
 		}
-		if err := store.SetTables(map[row.StorageID]storage.TableKind{t.Storage: storage.OnDisk}, t.Storage); err != nil {
+		if err := store.SetTables(map[row.StorageID]core.TableKind{t.Storage: core.OnDisk}, t.Storage); err != nil {
 			b.Fatal(err)
 		}
 		return store

@@ -10,7 +10,7 @@ import (
 )
 
 // This file damages the replicas of each state of the model in every way, and heals them by the rules of
-// vnodes/storage/salvage.go and node/maintenance/topology/doubts.go. The round under way may agree meanwhile.
+// vnodes/storage/integrity/salvage.go and node/maintenance/topology/doubts.go. The round under way may agree meanwhile.
 //
 //	no lost write    a write stays if a sound block has it
 //	no resurrection  a deleted write stays deleted if a replica's entry of the key, or its absence, is beyond doubt

@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -71,12 +72,12 @@ func newKit(t testing.TB, n int) *kit {
 	}})
 	for i := range n {
 		r := &replica{kit: k, id: nodeID(i)}
-		engine, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", CacheBytes: 8 << 20, Logger: slog.New(slog.DiscardHandler),
+		engine, err := storage.Open(core.Options{FS: disk.Crashable(), Dir: "data", CacheBytes: 8 << 20, Logger: slog.New(slog.DiscardHandler),
 			Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := engine.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, 1); err != nil {
+		if err := engine.SetTables(map[row.StorageID]core.TableKind{testTable: core.OnDisk}, 1); err != nil {
 			t.Fatal(err)
 		}
 		r.engine = engine

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -52,7 +53,7 @@ func (k *kit) addPointTable() {
 	k.view.Store(&view)
 	for _, r := range k.nodes {
 		k.check(r.engine.DefineSeries(map[row.StorageID]series.Definition{pointTable: pointLayout}))
-		k.check(r.engine.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk, pointTable: storage.OnDisk}, pointTable))
+		k.check(r.engine.SetTables(map[row.StorageID]core.TableKind{testTable: core.OnDisk, pointTable: core.OnDisk}, pointTable))
 	}
 }
 

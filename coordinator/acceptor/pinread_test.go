@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -18,12 +19,12 @@ func readBeside(t *testing.T, spec storeapi.ReadSpec, commit row.Mutation, store
 			t.Fatal(err)
 		}
 	}
-	e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { t.Error(err) }})
+	e, err := storage.Open(core.Options{FS: disk.Crashable(), Dir: "data", Fatal: func(err error) { t.Error(err) }})
 	check(err)
 	defer func() { check(e.Close()) }()
 	x := storeapi.Index{ID: testIndex, Table: testStorage, Column: 1}
 	x.Term = func(dst, value []byte) []byte { return append(dst, value...) }
-	check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, x.ID, x))
+	check(e.SetTables(map[row.StorageID]core.TableKind{testStorage: core.OnDisk}, x.ID, x))
 	done := make(chan error, 1)
 	e.Apply(stored, func(err error) { done <- err })
 	check(<-done)

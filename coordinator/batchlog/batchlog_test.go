@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -384,7 +385,7 @@ func TestEndedEntriesTakeNoRoom(t *testing.T) {
 func TestPowerLossKeepsAcknowledgedBatches(t *testing.T) {
 	fs := disk.Crashable()
 	open := func(fs disk.FS) (*storage.Engine, *kit) {
-		e, err := storage.Open(storage.Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
+		e, err := storage.Open(core.Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { t.Errorf("fatal: %v", err) }})
 		if err != nil {
 			t.Fatal(err)
 		}

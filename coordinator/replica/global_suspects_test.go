@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -41,7 +41,7 @@ func withGlobalBed(t *testing.T, test func(*testing.T, globalBed)) {
 		m, x := c.nodes[0], c.table.Indexes.Global()[0]
 		for _, e := range c.keepOnDisk() { // their local index has the storage id of l
 			defer func() { c.settle(); c.must(e.Close()) }()
-			tables := map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk, x.Storage: storage.OnDisk}
+			tables := map[row.StorageID]core.TableKind{testStorage: core.OnDisk, x.Storage: core.OnDisk}
 			c.must(e.SetTables(tables, x.Storage, valueIndex))
 		}
 		ring := vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}

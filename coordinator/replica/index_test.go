@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -24,12 +25,12 @@ var valueIndex = storeapi.Index{ID: 2, Table: testStorage, Column: 1, Term: func
 func (c *testCluster) keepOnDisk() (engines []*storage.Engine) {
 	for i, m := range c.nodes {
 		m.metrics = metrics.NewRegistry()
-		e, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "data", Metrics: m.metrics,
+		e, err := storage.Open(core.Options{FS: disk.Crashable(), Dir: "data", Metrics: m.metrics,
 			Fatal: func(err error) { c.t.Error(err) }})
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if err := e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, 2, valueIndex); err != nil {
+		if err := e.SetTables(map[row.StorageID]core.TableKind{testStorage: core.OnDisk}, 2, valueIndex); err != nil {
 			c.t.Fatal(err)
 		}
 		m.replica.Close()

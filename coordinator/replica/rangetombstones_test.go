@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -35,7 +36,7 @@ func withMailbox(t *testing.T, test func(b *mailbox)) {
 		}()
 		// These tests count what reads examine. An index's sweeper would add its own reads, and shape the header cache.
 		for _, e := range b.engines {
-			b.check(e.SetTables(map[row.StorageID]storage.TableKind{testStorage: storage.OnDisk}, 2))
+			b.check(e.SetTables(map[row.StorageID]core.TableKind{testStorage: core.OnDisk}, 2))
 		}
 		test(b)
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/txn"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -205,10 +205,10 @@ func TestASoleReplicaWhoseStoreRefuses(t *testing.T) {
 	bubble(t, 1, 1, func(t *testing.T, c *testCluster) {
 		m := c.nodes[0]
 		store := m.watchBatches()
-		for _, why := range []error{storeapi.ErrDiskFull, storage.ErrFailStop} {
+		for _, why := range []error{storeapi.ErrDiskFull, core.ErrFailStop} {
 			store.refuse = func([]row.Mutation) error { return why }
 			err := m.transact(c.transfer("a", "b"))
-			if err == nil || txn.OutcomeUnknown(err) != errors.Is(why, storage.ErrFailStop) {
+			if err == nil || txn.OutcomeUnknown(err) != errors.Is(why, core.ErrFailStop) {
 				t.Errorf("%v: the client gets %v", why, err)
 			}
 		}
@@ -259,7 +259,7 @@ func TestAStalledDiskDoesNotHoldATransaction(t *testing.T) {
 		m.txn.DiskStalled = func() bool { return true }
 		m.watchBatches().refuse = func([]row.Mutation) error {
 			time.Sleep(time.Minute)
-			return storage.ErrFailStop
+			return core.ErrFailStop
 		}
 		begun := time.Now()
 		if err := m.transact(c.transfer("a", "b")); !txn.OutcomeUnknown(err) || time.Since(begun) >= time.Minute {

@@ -14,11 +14,12 @@ import (
 	"github.com/nodedb/nodedb/node/maintenance/healing"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // scrubOf names damage by its tables. Indexes are left out: they are built anew.
-func scrubOf(so *storage.Scrubbed, st *metalog.State, self vnodes.HostID) (s api.Scrub, onlyCopy bool) {
+func scrubOf(so *integrity.Scrubbed, st *metalog.State, self vnodes.HostID) (s api.Scrub, onlyCopy bool) {
 	s = api.Scrub{Files: so.Files, Done: so.Done, Bytes: so.Bytes, Ended: true, Damaged: []api.DamagedFile{}}
 	for _, d := range so.Damage {
 		f := api.DamagedFile{File: d.File, Why: whyOf(d.Why.Error()), System: d.System, Ranges: rangesOf(d.Missing, st, self)}
@@ -30,7 +31,7 @@ func scrubOf(so *storage.Scrubbed, st *metalog.State, self vnodes.HostID) (s api
 
 func whyOf(text string) string { return strings.TrimPrefix(text, "pebble: file 000000: ") }
 
-func rangesOf(spans []storage.Span, st *metalog.State, self vnodes.HostID) []api.DamagedRange {
+func rangesOf(spans []lostspan.Span, st *metalog.State, self vnodes.HostID) []api.DamagedRange {
 	ranges := []api.DamagedRange{}
 	for _, span := range spans {
 		if t, ok := st.Catalog.TableByStorage(span.Storage); ok {
@@ -51,9 +52,9 @@ func (a *API) scrub(w http.ResponseWriter, r *http.Request) {
 		_ = control.SetWriteDeadline(time.Now().Add(lineTimeout)) // not every writer has deadlines
 		return errors.Join(enc.Encode(s), control.Flush())
 	}
-	var so storage.Scrubbed
+	var so integrity.Scrubbed
 	err := a.Jobs.Do(r.Context(), "scrub", func(ctx context.Context) (err error) {
-		so, err = a.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, bytes int) error {
+		so, err = a.Store.Integrity.Scrub(ctx, func(so *integrity.Scrubbed, bytes int) error {
 			if !a.Ready() {
 				return ErrStarting
 			}

@@ -17,6 +17,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -46,7 +49,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (api.Scrub, error) {
 	if o.FS == nil {
 		o.FS = disk.Real()
 	}
-	s := &stoppedScrub{ScrubOptions: o, ctx: ctx, store: storage.Options{
+	s := &stoppedScrub{ScrubOptions: o, ctx: ctx, store: core.Options{
 		FS: o.FS, Dir: filepath.Join(o.Data, "store"), SalvageDir: filepath.Join(o.Data, "snapshots"),
 	}}
 	run := s.withRescue
@@ -54,7 +57,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (api.Scrub, error) {
 		run = s.onlyRows
 	}
 	err := run()
-	if errors.Is(err, storage.ErrLocked) {
+	if errors.Is(err, core.ErrLocked) {
 		err = fmt.Errorf("a running node is using %s: stop it, or check it online with nodedb scrub HOST", o.Data)
 	}
 	if s.found.Repaired = o.Repair && err == nil && len(s.found.Damaged) > 0; s.found.Repaired {
@@ -67,7 +70,7 @@ func ScrubData(ctx context.Context, o ScrubOptions) (api.Scrub, error) {
 type stoppedScrub struct {
 	ScrubOptions
 	ctx   context.Context
-	store storage.Options
+	store core.Options
 
 	// The results of examine.
 	state   *metalog.State
@@ -75,10 +78,10 @@ type stoppedScrub struct {
 	found   api.Scrub
 	loses   bool            // the repair requires Lose
 	files   []string        // the damaged files of rows
-	refetch []storage.Span  // what a rescue loses of tables with other replicas
+	refetch []lostspan.Span // what a rescue loses of tables with other replicas
 	recheck []row.StorageID // the tables of which it loses rows or Paxos state
 
-	keepIn string // for storage.KeepFile
+	keepIn string // for integrity.KeepFile
 }
 
 func (s *stoppedScrub) onlyRows() (err error) {
@@ -87,13 +90,13 @@ func (s *stoppedScrub) onlyRows() (err error) {
 		return err
 	}
 	defer func() { err = cmp.Or(err, e.Close()) }()
-	if err := s.examine(e, storage.Rescued{}); err != nil || !s.Repair {
+	if err := s.examine(e, integrity.Rescued{}); err != nil || !s.Repair {
 		return err
 	}
 	if s.loses && !s.Lose {
 		return ErrDataLoss
 	}
-	return s.repair(e, storage.Rescued{})
+	return s.repair(e, integrity.Rescued{})
 }
 
 func (s *stoppedScrub) withRescue() error {
@@ -135,11 +138,11 @@ func (e trialError) Error() string { return inStore(e.error.Error()) }
 func (e trialError) Unwrap() error { return e.error }
 
 // examine verifies all files, and works out what a repair loses.
-func (s *stoppedScrub) examine(e *storage.Engine, r storage.Rescued) error {
+func (s *stoppedScrub) examine(e *storage.Engine, r integrity.Rescued) error {
 	if err := s.readMetadata(e, r); err != nil {
 		return err
 	}
-	so, err := e.Integrity.Scrub(s.ctx, func(so *storage.Scrubbed, _ int) error {
+	so, err := e.Integrity.Scrub(s.ctx, func(so *integrity.Scrubbed, _ int) error {
 		if n := len(so.Damage); s.FailFast && n > 0 && so.Damage[n-1].System {
 			return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, so.Damage[n-1].File, so.Damage[n-1].Why)
 		}
@@ -180,7 +183,7 @@ func (s *stoppedScrub) advice() string {
 }
 
 // readMetadata refuses metadata that damage has outdated, because a node would delete or misread rows by it.
-func (s *stoppedScrub) readMetadata(e *storage.Engine, r storage.Rescued) error {
+func (s *stoppedScrub) readMetadata(e *storage.Engine, r integrity.Rescued) error {
 	id, err := e.GetSystem(KeyHostID)
 	if copy(s.self[:], id); err != nil {
 		return err
@@ -209,8 +212,8 @@ func (s *stoppedScrub) readMetadata(e *storage.Engine, r storage.Rescued) error 
 }
 
 // account describes what is lost with a rescued file, and notes what the repair has to do about it.
-func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy bool) api.DamagedFile {
-	var spans []storage.Span
+func (s *stoppedScrub) account(e *storage.Engine, f integrity.RescuedFile, noCopy bool) api.DamagedFile {
+	var spans []lostspan.Span
 	var paxos, logged []string
 	for _, t := range s.state.Catalog.Stored() {
 		lost, votes := e.Integrity.LostSpans(f, t.Storage), f.LostEntries(storeapi.TableEntry(t.Storage, ""))
@@ -225,7 +228,7 @@ func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy 
 		}
 	}
 	d := api.DamagedFile{File: f.File, Why: whyOf(f.Why), System: f.LostEntries(""), Ranges: rangesOf(spans, s.state, s.self)}
-	s.refetch = append(s.refetch, slices.DeleteFunc(spans, func(lost storage.Span) bool {
+	s.refetch = append(s.refetch, slices.DeleteFunc(spans, func(lost lostspan.Span) bool {
 		return healing.IsOnlyCopy(s.state, s.self, lost)
 	})...)
 	s.loses = s.loses || len(f.Lost) > 0
@@ -247,7 +250,7 @@ func (s *stoppedScrub) account(e *storage.Engine, f storage.RescuedFile, noCopy 
 
 // repair cuts out the damaged rows. It also cuts out the ranges in which a rescue has lost rows, so that they are not
 // served before the other replicas have supplied them.
-func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
+func (s *stoppedScrub) repair(e *storage.Engine, r integrity.Rescued) error {
 	for _, path := range s.files {
 		e.Integrity.Suspect(path)
 	}
@@ -258,7 +261,7 @@ func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
 	var paths []string
 	for _, d := range damage {
 		if paths = append(paths, d.File); s.Lose {
-			err = errors.Join(err, storage.KeepFile(s.FS, d.File, s.keepIn))
+			err = errors.Join(err, integrity.KeepFile(s.FS, d.File, s.keepIn))
 		}
 	}
 	for _, f := range r.Files {
@@ -271,7 +274,7 @@ func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
 	}
 	err = errors.Join(err, s.skipLostColumns(e, r))
 	if len(s.refetch) > 0 {
-		damage = append(damage, storage.Damage{Spans: s.refetch})
+		damage = append(damage, integrity.Damage{Spans: s.refetch})
 	}
 	if err == nil {
 		err = e.Integrity.CutOutDamage(s.ctx, damage)
@@ -284,8 +287,8 @@ func (s *stoppedScrub) repair(e *storage.Engine, r storage.Rescued) error {
 }
 
 // skipLostColumns provides for schema changes that are lost, and that no other member has.
-func (s *stoppedScrub) skipLostColumns(e *storage.Engine, r storage.Rescued) error {
-	lostChanges := func(f storage.RescuedFile) bool { return f.LostEntries("metalog/entry/") }
+func (s *stoppedScrub) skipLostColumns(e *storage.Engine, r integrity.Rescued) error {
+	lostChanges := func(f integrity.RescuedFile) bool { return f.LostEntries("metalog/entry/") }
 	if !r.NoCopy || len(s.state.Members) > 1 || !slices.ContainsFunc(r.Files, lostChanges) {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/checkpoints"
 )
 
 // tailBytes of a file's end are kept in memory while it is copied. They normally include its whole index.
@@ -41,7 +41,7 @@ func isDamage(err error) bool {
 
 // checkBlocks verifies the blocks of an SSTable or a blob file.
 func checkBlocks(ctx context.Context, o *object, content io.ReaderAt) error {
-	if err := storage.CheckBlocks(ctx, o.Name, content, o.Bytes); err != nil {
+	if err := checkpoints.CheckBlocks(ctx, o.Name, content, o.Bytes); err != nil {
 		return fmt.Errorf("%w (%.120s)", errBadBlock, err.Error())
 	}
 	return nil
@@ -51,7 +51,7 @@ func checkBlocks(ctx context.Context, o *object, content io.ReaderAt) error {
 func (p *part) checkMetadata(read func(*object) ([]byte, error)) (err error) {
 	files := map[string][]byte{}
 	for _, o := range p.Files {
-		if files[o.Name] = nil; storage.HasBlocks(o.Name) {
+		if files[o.Name] = nil; checkpoints.HasBlocks(o.Name) {
 			continue
 		}
 		if files[o.Name], err = read(&o); err != nil {
@@ -61,7 +61,7 @@ func (p *part) checkMetadata(read func(*object) ([]byte, error)) (err error) {
 			return fmt.Errorf("%s is damaged: %w", o.Name, errChanged)
 		}
 	}
-	return storage.CheckMetadata(files)
+	return checkpoints.CheckMetadata(files)
 }
 
 // storedFile verifies a file in the destination without a local copy. The file's bytes are first written to it, of
@@ -85,7 +85,7 @@ type storedFile struct {
 func newStoredFile(ctx context.Context, s destination.Store, p *part, o *object) *storedFile {
 	f := &storedFile{object: o, name: p.nameOf(o)}
 	f.open = func() (io.ReadCloser, error) { return s.Get(ctx, f.name) }
-	if storage.HasBlocks(o.Name) {
+	if checkpoints.HasBlocks(o.Name) {
 		f.tailAt = max(0, o.Bytes-tailBytes)
 	}
 	return f
@@ -140,7 +140,7 @@ func (f *storedFile) close() {
 func (f *storedFile) verify(ctx context.Context) (err error) {
 	defer f.close()
 	o := f.object
-	if storage.HasBlocks(o.Name) {
+	if checkpoints.HasBlocks(o.Name) {
 		err = checkBlocks(ctx, o, f)
 	}
 	if o.Bytes > 0 {
@@ -151,6 +151,6 @@ func (f *storedFile) verify(ctx context.Context) (err error) {
 	if failed := cmp.Or(f.failed, ctx.Err()); failed != nil {
 		return fmt.Errorf("reading %s back: %w", f.name, failed)
 	}
-	o.Verified = err == nil && storage.HasBlocks(o.Name)
+	o.Verified = err == nil && checkpoints.HasBlocks(o.Name)
 	return err
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/crypt"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/checkpoints"
 )
 
 // downloadTries is how often a file is requested before it counts as damaged. The fault may be the connection's.
@@ -192,7 +192,7 @@ func (c *partCopy) put(ctx context.Context, o *object, from io.ReadCloser) error
 }
 
 func (c *partCopy) verify(ctx context.Context, stored *storedFile) error {
-	if name := stored.object.Name; !storage.HasBlocks(name) {
+	if name := stored.object.Name; !checkpoints.HasBlocks(name) {
 		c.metadata[name] = stored.tail
 	}
 	return stored.verify(ctx)

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // coverage says what a backup may lack of a table, because parts are absent or have lost spans. A write that was
@@ -61,7 +61,7 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 	slices.Sort(starts)
 	ranges, last := rangesOf(m.state, t), vnodes.MaxToken
 	for _, first := range slices.Backward(slices.Compact(starts)) { // a part lacks all tokens of such a piece, or none
-		c.addPiece(m, storage.Span{Storage: t.Storage, First: first, Last: last}, parts, ranges)
+		c.addPiece(m, lostspan.Span{Storage: t.Storage, First: first, Last: last}, parts, ranges)
 		last = first - 1
 	}
 	if c.noLocalQuorum != "" && !c.noQuorum {
@@ -74,7 +74,7 @@ func (m *manifest) coverageOf(t *schema.Table) (c coverage) {
 	return c
 }
 
-func (c *coverage) addPiece(m *manifest, piece storage.Span, parts map[string]*part, ranges []vnodes.RangeReplicas) {
+func (c *coverage) addPiece(m *manifest, piece lostspan.Span, parts map[string]*part, ranges []vnodes.RangeReplicas) {
 	sound := map[string]bool{}
 	for host, p := range parts {
 		sound[host] = !slices.ContainsFunc(p.Lost, func(s snapshot.LostSpan) bool {

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // A cut gives a backup of transactional tables whole transactions only: see DESIGN.md.
@@ -120,7 +121,7 @@ func checkCut(epochs map[string]uint64, complete map[string]bool, snapshots []sn
 var commitsAtOnce = sizes.Vary("backup.commitsAtOnce", 256, 1)
 
 // applyCommits writes the commits of a node's cut to the store that was unpacked in dir, if it has any for its tables.
-func applyCommits(e *storage.Engine, dir string, tables map[row.StorageID]storage.TableKind) error {
+func applyCommits(e *storage.Engine, dir string, tables map[row.StorageID]core.TableKind) error {
 	rest, err := os.ReadFile(filepath.Join(dir, snapshot.CommitsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

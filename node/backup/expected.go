@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -33,13 +34,13 @@ func openExpectedRows(scratch string) (_ *expectedRows, err error) {
 	if e.dir, err = os.MkdirTemp(scratch, "nodedb-verify-"); err != nil {
 		return nil, err
 	}
-	e.engine, err = storage.Open(storage.Options{
-		Dir: e.dir, Sync: storage.SyncPeriodic, CacheBytes: 32 << 20, RowBytes: 1, Fatal: func(error) {}, // calls fail with the reason
+	e.engine, err = storage.Open(core.Options{
+		Dir: e.dir, Sync: core.SyncPeriodic, CacheBytes: 32 << 20, RowBytes: 1, Fatal: func(error) {}, // calls fail with the reason
 	})
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(e.dir))
 	}
-	kinds := map[row.StorageID]storage.TableKind{allWrites: storage.OnDisk, backdatedWrites: storage.OnDisk}
+	kinds := map[row.StorageID]core.TableKind{allWrites: core.OnDisk, backdatedWrites: core.OnDisk}
 	if err := e.engine.SetTables(kinds, backdatedWrites); err != nil {
 		return nil, errors.Join(err, e.close())
 	}

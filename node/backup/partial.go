@@ -18,7 +18,7 @@ import (
 	"github.com/nodedb/nodedb/node/backup/destination"
 	"github.com/nodedb/nodedb/node/backup/snapshot"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/checkpoints"
 )
 
 // A partial backup is one of some tables. It may be given to whoever may read those, so it has no row or key of another
@@ -73,7 +73,7 @@ func (c *partCopy) readFromNode(ctx context.Context, o *object, to io.Writer) er
 }
 
 func (t *trimming) run(ctx context.Context) (unchanged []string, err error) {
-	trim := storage.Trim{Metadata: map[string][]byte{}, Open: t.open}
+	trim := checkpoints.Trim{Metadata: map[string][]byte{}, Open: t.open}
 	trim.Replace = func(name string, write func(vfs.File) error) error { return t.replace(ctx, name, write) }
 	for _, table := range t.backup.listedTables() {
 		trim.Tables = append(trim.Tables, table.Storage)
@@ -88,7 +88,7 @@ func (t *trimming) run(ctx context.Context) (unchanged []string, err error) {
 		return nil, err
 	}
 	for _, o := range t.part.Files {
-		if storage.HasBlocks(o.Name) {
+		if checkpoints.HasBlocks(o.Name) {
 			trim.Metadata[o.Name] = nil
 		}
 	}

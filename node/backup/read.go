@@ -17,6 +17,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -124,7 +125,7 @@ func (r *reading) readPart(ctx context.Context, m *manifest, u *unpacked) error 
 
 // walk reads the ranges that a node owned. What else it held is incomplete or outdated.
 func (r *reading) walk(ctx context.Context, m *manifest, u *unpacked, dir string) (err error) {
-	e, err := storage.Open(storage.Options{Dir: dir, Still: true, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
+	e, err := storage.Open(core.Options{Dir: dir, Still: true, CacheBytes: 8 << 20, Fatal: func(error) {}}) // reads fail with the reason
 	if err != nil {
 		return err
 	}
@@ -135,10 +136,10 @@ func (r *reading) walk(ctx context.Context, m *manifest, u *unpacked, dir string
 	}
 	p := u.part
 	p.Lost = append(p.Lost, snapshot.SpansOf(lost)...)
-	kinds := map[row.StorageID]storage.TableKind{}
+	kinds := map[row.StorageID]core.TableKind{}
 	tables := slices.DeleteFunc(r.tablesOf(m), func(t *schema.Table) bool { return r.skipped[t] || !m.supplies(p, t) })
 	for _, t := range tables {
-		kinds[t.Storage] = storage.OnDisk
+		kinds[t.Storage] = core.OnDisk
 	}
 	if err := e.SetTables(kinds, m.state.Catalog.Highest); err != nil {
 		return err

@@ -14,6 +14,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/checkpoints"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // unpacked is one part of a backup as a store in a scratch folder.
@@ -49,7 +51,7 @@ func (u *unpacked) fetchAll(ctx context.Context, m *meter) error {
 		if why != nil && !isDamage(why) {
 			return why
 		}
-		if storage.HasBlocks(o.Name) && (why != nil || !o.Verified) {
+		if checkpoints.HasBlocks(o.Name) && (why != nil || !o.Verified) {
 			blocks := u.checkBlocks(ctx, &o)
 			if why == nil {
 				why = blocks
@@ -80,7 +82,7 @@ func (u *unpacked) fetch(ctx context.Context, o *object, paced io.Writer) error 
 // link has an SSTable or a blob file read in the destination, if that is a plain folder.
 func (u *unpacked) link(o *object) bool {
 	f, ok := u.store.(destination.Folder)
-	if !ok || !storage.HasBlocks(o.Name) {
+	if !ok || !checkpoints.HasBlocks(o.Name) {
 		return false
 	}
 	path, err := filepath.Abs(f.Path(u.part.nameOf(o)))
@@ -112,9 +114,9 @@ func (u *unpacked) empty(o *object) error {
 }
 
 // salvage makes a store of the sound rows in salvagedDir, and returns the spans that it lacks.
-func (u *unpacked) salvage(ctx context.Context, m *manifest) ([]storage.Span, error) {
+func (u *unpacked) salvage(ctx context.Context, m *manifest) ([]lostspan.Span, error) {
 	for _, d := range u.damage {
-		if !storage.HasBlocks(d.file.Name) {
+		if !checkpoints.HasBlocks(d.file.Name) {
 			return nil, fmt.Errorf("%s is damaged", d.file.Name)
 		}
 	}

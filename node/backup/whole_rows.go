@@ -9,7 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // A target that lacks one of the backup's missing values gets it written to its rows (snapshot.Filler). Only a whole row
@@ -31,11 +31,11 @@ type wholeRows struct {
 
 func (r *restoring) openWholeRows() (w wholeRows, err error) {
 	w.ids = map[*schema.Table]row.StorageID{}
-	kinds, highest := map[row.StorageID]storage.TableKind{}, backdatedWrites
+	kinds, highest := map[row.StorageID]core.TableKind{}, backdatedWrites
 	for _, t := range r.tables {
 		if r.targets[t].needsWholeRows {
 			highest++
-			w.ids[t], kinds[highest] = highest, storage.OnDisk
+			w.ids[t], kinds[highest] = highest, core.OnDisk
 		}
 	}
 	if len(kinds) == 0 {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/backup"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // VersionCommand is `nodedb version`.
@@ -18,7 +18,7 @@ func VersionCommand(p Program) *cli.Command {
 		Name: "version", Usage: "show the release, and the newest data formats that it can read",
 		Description: "Example: nodedb version --json",
 	}, func(c *cli.Context) error {
-		formats := map[string]int{"storage": storage.Format, "metadata": int(metalog.EntryVersion), "backup": backup.Version}
+		formats := map[string]int{"storage": storefile.Format, "metadata": int(metalog.EntryVersion), "backup": backup.Version}
 		return printResult(c, map[string]any{"release": c.App.Version, "formats": formats}, func() {
 			stdout.Printf("nodedb %s\nformats: storage %d, metadata %d, backup %d\n", c.App.Version, formats["storage"], formats["metadata"], formats["backup"])
 		})

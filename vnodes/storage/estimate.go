@@ -5,6 +5,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 )
 
@@ -20,18 +21,18 @@ const (
 // The first tokens of an ordered table say nothing about the others. Its bytes on disk are divided by the size of its
 // first partitions, so compression makes the estimate too low.
 func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (partitions, mean int64, err error) {
-	if err := e.enter(); err != nil {
+	if err := e.Enter(); err != nil {
 		return 0, 0, err
 	}
-	defer e.leave()
-	t, err := e.tables.Load().find(id)
+	defer e.Leave()
+	t, err := e.Tables.Load().Find(id)
 	if err != nil {
 		return 0, 0, fmt.Errorf("storage: estimate: %w", err)
 	}
 	for _, part := range keys.Unwrap(r) {
 		n, size, err := e.estimate(t, part, ordered)
 		if err != nil {
-			return 0, 0, e.readError("estimate the partitions of a range", err)
+			return 0, 0, e.ReadError("estimate the partitions of a range", err)
 		}
 		partitions, mean = partitions+n, mean+size
 	}
@@ -39,22 +40,22 @@ func (e *Engine) Estimate(id row.StorageID, r vnodes.Range, ordered bool) (parti
 }
 
 // estimate is Estimate of a range that doesn't wrap, with the bytes of all its partitions.
-func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, size int64, err error) {
-	lower, upper := keys.AppendRangeBounds(nil, nil, t.id, r)
-	cur, err := e.openRowCursor(t, lower, upper)
+func (e *Engine) estimate(t *core.Table, r vnodes.Range, ordered bool) (partitions, size int64, err error) {
+	lower, upper := keys.AppendRangeBounds(nil, nil, t.ID, r)
+	cur, err := e.OpenRowCursor(t, lower, upper)
 	if err != nil {
 		return 0, 0, err
 	}
 	s := sample{cur: cur}
 	err = s.take(lower)
-	if closed := cur.close(); err == nil {
+	if closed := cur.Close(); err == nil {
 		err = closed
 	}
 	if err != nil {
 		return 0, 0, err
 	}
 	if ordered && s.more {
-		disk, err := e.diskUsage(t, r)
+		disk, err := e.DiskUsage(t, r)
 		size = max(s.bytes, int64(disk))
 		return size / max(1, s.bytes/s.partitions), size, err
 	}
@@ -63,16 +64,16 @@ func (e *Engine) estimate(t *table, r vnodes.Range, ordered bool) (partitions, s
 		partitions = int64(float64(s.partitions-1) * float64(uint64(r.End-r.Start)) / float64(uint64(s.last-r.Start)))
 		size = s.bytes / s.partitions * partitions
 	}
-	if t.memory != nil || !s.more && !s.cut {
+	if t.Memory != nil || !s.more && !s.cut {
 		return partitions, size, nil
 	}
-	disk, err := e.diskUsage(t, r) // of what the sample has cut off or not met: a few huge partitions
+	disk, err := e.DiskUsage(t, r) // of what the sample has cut off or not met: a few huge partitions
 	return partitions, max(size, int64(disk)), err
 }
 
 // sample is the first partitions of a range.
 type sample struct {
-	cur               cursor
+	cur               core.Cursor
 	partitions, bytes int64
 	last              vnodes.Token // of the last one
 	more              bool         // others follow
@@ -80,13 +81,13 @@ type sample struct {
 }
 
 func (s *sample) take(lower []byte) error {
-	for ok := s.cur.seekGE(lower); ok; {
+	for ok := s.cur.SeekGE(lower); ok; {
 		if s.partitions == sampledPartitions {
 			s.more = true
 			return nil
 		}
 		s.partitions++
-		s.last, _, _ = keys.Parse(nil, s.cur.key())
+		s.last, _, _ = keys.Parse(nil, s.cur.Key())
 		var err error
 		if ok, err = s.partition(); err != nil {
 			return err
@@ -97,21 +98,21 @@ func (s *sample) take(lower []byte) error {
 
 // partition adds the bytes of the partition at the cursor, which it leaves at the next one.
 func (s *sample) partition() (ok bool, err error) {
-	prefix := append([]byte(nil), s.cur.key()[:keys.Split(s.cur.key())]...)
+	prefix := append([]byte(nil), s.cur.Key()[:keys.Split(s.cur.Key())]...)
 	for seen := 0; seen < sampledBytes; {
-		value, err := s.cur.value()
+		value, err := s.cur.Value()
 		if err != nil {
 			return false, err
 		}
-		seen += len(s.cur.key()) - len(prefix) + len(value)
-		s.bytes += int64(len(s.cur.key()) - len(prefix) + len(value))
-		if !s.cur.next() {
+		seen += len(s.cur.Key()) - len(prefix) + len(value)
+		s.bytes += int64(len(s.cur.Key()) - len(prefix) + len(value))
+		if !s.cur.Next() {
 			return false, nil
 		}
-		if key := s.cur.key(); len(key) < len(prefix) || string(key[:len(prefix)]) != string(prefix) {
+		if key := s.cur.Key(); len(key) < len(prefix) || string(key[:len(prefix)]) != string(prefix) {
 			return true, nil
 		}
 	}
 	s.cut = true
-	return s.cur.nextPrefix(), nil
+	return s.cur.NextPrefix(), nil
 }

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -8,20 +8,22 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 )
 
 // fill writes partitions of some rows each, with the tokens that their keys have.
-func fill(t *testing.T, e *Engine, id row.StorageID, partitions, rows int, value string) {
+func fill(t *testing.T, e *storage.Engine, id row.StorageID, partitions, rows int, value string) {
 	t.Helper()
 	var ms []row.Mutation
 	for i := range partitions {
 		for c := range rows {
-			m := insert(id, fmt.Sprintf("key %d", i), fmt.Sprintf("%04d", c), 1, value)
+			m := Insert(id, fmt.Sprintf("key %d", i), fmt.Sprintf("%04d", c), 1, value)
 			m.Token = vnodes.PartitionToken(m.Key)
 			ms = append(ms, m)
 		}
 		if len(ms) > 1000 || i == partitions-1 {
-			apply(t, e, ms...)
+			Apply(t, e, ms...)
 			ms = ms[:0]
 		}
 	}
@@ -29,8 +31,8 @@ func fill(t *testing.T, e *Engine, id row.StorageID, partitions, rows int, value
 
 // TestEstimate: few partitions are counted, many are estimated by their density, and large ones behind the sample weigh by what they take on disk.
 func TestEstimate(t *testing.T) {
-	e := openTest(t, disk.Crashable())
-	defer func() { check(t, e.Close()) }()
+	e := OpenTest(t, disk.Crashable())
+	defer func() { Check(t, e.Close()) }()
 	near := func(what string, got, want int64, share float64) {
 		t.Helper()
 		if float64(got) < float64(want)*(1-share) || float64(got) > float64(want)*(1+share) {
@@ -40,16 +42,16 @@ func TestEstimate(t *testing.T) {
 	estimate := func(id row.StorageID, r vnodes.Range) (partitions, mean int64) {
 		t.Helper()
 		partitions, mean, err := e.Estimate(id, r, false)
-		check(t, err)
+		Check(t, err)
 		return partitions, mean
 	}
-	if n, mean := estimate(testTable, everything); n != 0 || mean != 0 {
+	if n, mean := estimate(TestTable, Everything); n != 0 || mean != 0 {
 		t.Errorf("an empty table: %d of %d bytes", n, mean)
 	}
 	value := strings.Repeat("v", 400)
-	for _, id := range []row.StorageID{testTable, memoryTable} {
+	for _, id := range []row.StorageID{TestTable, MemoryTable} {
 		fill(t, e, id, 50, 3, value)
-		if n, mean := estimate(id, everything); n != 50 || mean < 1200 || mean > 1300 {
+		if n, mean := estimate(id, Everything); n != 50 || mean < 1200 || mean > 1300 {
 			t.Errorf("few partitions: %d of %d bytes", n, mean)
 		}
 		fill(t, e, id, 20_000, 1, value)
@@ -63,21 +65,21 @@ func TestEstimate(t *testing.T) {
 		}
 		near("all ranges", sum, 20_000, 0.15) // 1,000 partitions were looked at: 3% is the standard deviation
 	}
-	big := insert(testTable, "a huge one", "c", 1, "")
+	big := Insert(TestTable, "a huge one", "c", 1, "")
 	big.Token = vnodes.MaxToken - 1 // behind every sample
 	for i := range 16 {
-		m := insert(testTable, "a huge one", fmt.Sprint(i), 1, noise(1<<20, i))
+		m := Insert(TestTable, "a huge one", fmt.Sprint(i), 1, noise(1<<20, i))
 		m.Token = big.Token
-		apply(t, e, m)
+		Apply(t, e, m)
 	}
-	check(t, e.db.Flush())
-	n, mean := estimate(testTable, everything)
+	Check(t, e.DB.Flush())
+	n, mean := estimate(TestTable, Everything)
 	near("bytes beside a huge partition", n*mean, 16<<20+20_000*420, 0.35)
-	if n, mean = estimate(testTable, vnodes.Range{Start: big.Token - 1, End: big.Token}); n != 1 {
+	if n, mean = estimate(TestTable, vnodes.Range{Start: big.Token - 1, End: big.Token}); n != 1 {
 		t.Errorf("the huge one alone: %d", n)
 	}
 	near("the huge one", mean, 16<<20, 0.1)
-	if _, _, err := e.Estimate(9, everything, false); err == nil {
+	if _, _, err := e.Estimate(9, Everything, false); err == nil {
 		t.Error("no such table, and an estimate of it")
 	}
 }

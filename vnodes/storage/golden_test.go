@@ -1,19 +1,17 @@
-package storage
+package storage_test
 
 import (
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
+	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 )
-
-var rewrite = flag.Bool("rewrite", false, "write the goldens anew")
 
 // TestKeyGoldens holds the permanent bytes.
 func TestKeyGoldens(t *testing.T) {
@@ -25,23 +23,9 @@ func TestKeyGoldens(t *testing.T) {
 		fmt.Fprintf(&b, "header 1 0 %q: %x\n", key, append(keys.AppendPrefix(nil, 1, 0, []byte(key)), keys.MarkerHeader))
 		fmt.Fprintf(&b, "system %q: %x\n", key, keys.AppendSystem(nil, keys.SpaceSystem, key))
 	}
-	fmt.Fprintf(&b, "engine headers 7: %x\n", keys.AppendSystem(nil, keys.SpaceEngine, headersName(7)))
-	fmt.Fprintf(&b, "names: %s %s\nformat: %d %d\n", keys.Comparer.Name, keys.Merger.Name, formatVersion, formatMajorVersion)
-	golden(t, "keys.txt", b.String())
-}
-
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("..", "..", "testdata", "storage", name)
-	if *rewrite {
-		check(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		check(t, os.WriteFile(path, []byte(got), 0o644))
-	}
-	want, err := os.ReadFile(path)
-	check(t, err)
-	if got != string(want) {
-		t.Errorf("%s is\n%s, want\n%s", name, got, want)
-	}
+	fmt.Fprintf(&b, "engine headers 7: %x\n", keys.AppendSystem(nil, keys.SpaceEngine, core.HeadersName(7)))
+	fmt.Fprintf(&b, "names: %s %s\nformat: %d %d\n", keys.Comparer.Name, keys.Merger.Name, storefile.FormatVersion, core.FormatMajorVersion)
+	Golden(t, "keys.txt", b.String())
 }
 
 // fullKey is the key of a row.

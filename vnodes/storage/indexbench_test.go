@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"context"
@@ -8,23 +8,27 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/indexing"
+	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // benchIndexes are indexes that find one row of a thousand each.
 func benchIndexes(n int) (list []storeapi.Index) {
 	for i := range n {
-		list = append(list, storeapi.Index{ID: limitTable + 1 + row.StorageID(i), Table: limitTable, Column: limitColumn, Term: func(dst, value []byte) []byte {
+		list = append(list, storeapi.Index{ID: storage.LimitTable + 1 + row.StorageID(i), Table: storage.LimitTable, Column: storage.LimitColumn, Term: func(dst, value []byte) []byte {
 			return binary.BigEndian.AppendUint64(dst, binary.LittleEndian.Uint64(value[8*i:])%1000)
 		}})
 	}
 	return list
 }
 
-func openIndexed(b *testing.B, indexes int) *limitBench {
-	l, err := openLimits(disk.Real(), b.TempDir(), SyncPeriodic, false)
-	check(b, err)
-	check(b, l.e.SetTables(map[row.StorageID]TableKind{limitTable: OnDisk}, limitTable+row.StorageID(indexes), benchIndexes(indexes)...))
+func openIndexed(b *testing.B, indexes int) *storage.LimitBench {
+	l, err := storage.OpenLimits(disk.Real(), b.TempDir(), core.SyncPeriodic, false)
+	Check(b, err)
+	Check(b, l.E().SetTables(map[row.StorageID]core.TableKind{storage.LimitTable: core.OnDisk}, storage.LimitTable+row.StorageID(indexes), benchIndexes(indexes)...))
 	return l
 }
 
@@ -35,7 +39,7 @@ func BenchmarkWriteIndexed(b *testing.B) {
 			l := openIndexed(b, indexes)
 			writeN(b, l, 64)
 			b.StopTimer()
-			check(b, l.e.Close())
+			Check(b, l.E().Close())
 		})
 	}
 }
@@ -43,25 +47,25 @@ func BenchmarkWriteIndexed(b *testing.B) {
 // BenchmarkFind finds 200 of 200,000 rows, by an index and by a scan; nanoseconds a query.
 func BenchmarkFind(b *testing.B) {
 	l := openIndexed(b, 1)
-	check(b, l.fill())
-	x := l.e.tables.Load().indexes[limitTable+1]
-	if err := (&build{owner: &l.e.Indexes, x: x}).run(context.Background()); err != nil {
+	Check(b, l.Fill())
+	x := l.E().Tables.Load().Indexes[storage.LimitTable+1]
+	if err := (&indexing.Build{Owner: &l.E().Indexes, X: x}).Run(context.Background()); err != nil {
 		panic(err)
 	}
-	value := make([]byte, limitValue)
+	value := make([]byte, storage.LimitValue)
 	for _, ready := range []bool{true, false} {
 		b.Run(map[bool]string{true: "index", false: "scan"}[ready], func(b *testing.B) {
-			x.ready.Store(ready)
+			x.Ready.Store(ready)
 			rows := 0
 			for i := range b.N {
 				binary.LittleEndian.PutUint64(value, uint64(i%1000))
-				found, err := findAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return l.e.Read(context.Background(), spec, nil) },
-					storeapi.ReadSpec{Storage: limitTable, Range: everything, Now: 1, Match: &storeapi.Match{Index: x.ID, Value: value}})
-				check(b, err)
+				found, err := FindAll(func(spec *storeapi.ReadSpec) ([]byte, error) { return l.E().Read(context.Background(), spec, nil) },
+					storeapi.ReadSpec{Storage: storage.LimitTable, Range: Everything, Now: 1, Match: &storeapi.Match{Index: x.ID, Value: value}})
+				Check(b, err)
 				rows += len(found)
 			}
 			b.ReportMetric(float64(rows)/float64(b.N), "rows")
 		})
 	}
-	check(b, l.e.Close())
+	Check(b, l.E().Close())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -54,12 +55,12 @@ type limitBench struct {
 }
 
 // openLimits opens an empty store, without a row cache: what it measures is the way to the rows.
-func openLimits(fs disk.FS, dir string, mode SyncMode, raw bool) (*limitBench, error) {
-	e, err := Open(Options{FS: fs, Dir: dir, Sync: mode, SyncPeriod: 10 * time.Millisecond, RowBytes: -1, Logger: slog.New(slog.DiscardHandler)})
+func openLimits(fs disk.FS, dir string, mode core.SyncMode, raw bool) (*limitBench, error) {
+	e, err := Open(core.Options{FS: fs, Dir: dir, Sync: mode, SyncPeriod: 10 * time.Millisecond, RowBytes: -1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}
-	return &limitBench{e: e, raw: raw, rows: limitRows}, e.SetTables(map[row.StorageID]TableKind{limitTable: OnDisk}, limitTable)
+	return &limitBench{e: e, raw: raw, rows: limitRows}, e.SetTables(map[row.StorageID]core.TableKind{limitTable: core.OnDisk}, limitTable)
 }
 
 // limitKey spreads n over the ring, as Murmur3 would, and gives its partition key.
@@ -94,9 +95,9 @@ func (l *limitBench) write(done func(error)) {
 		l.e.Apply([]row.Mutation{{Storage: limitTable, Token: token, Key: key, Rows: []row.Entry{{Fragment: fragment}}}}, done)
 		return
 	}
-	b := l.e.db.NewBatch()
+	b := l.e.DB.NewBatch()
 	_ = b.Set(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow), fragment, nil)
-	done(b.Commit(&pebble.WriteOptions{Sync: l.e.mode == SyncBatch}))
+	done(b.Commit(&pebble.WriteOptions{Sync: l.e.Mode == core.SyncBatch}))
 	_ = b.Close()
 }
 
@@ -106,7 +107,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 	if !l.raw {
 		return l.e.Read(ctx, &storeapi.ReadSpec{Storage: limitTable, Token: token, Key: key, Now: 1, RowLimit: 1}, buf)
 	}
-	value, closer, err := lend.Value(l.e.db.Get(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow)))
+	value, closer, err := lend.Value(l.e.DB.Get(append(keys.AppendPrefix(nil, limitTable, token, key), keys.MarkerRow)))
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +118,7 @@ func (l *limitBench) read(ctx context.Context, n int64, buf []byte) ([]byte, err
 func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error) {
 	if l.raw {
 		lower, upper := keys.TableSpan(limitTable)
-		it, err := lend.Iter(l.e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
+		it, err := lend.Iter(l.e.DB.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper}))
 		if err != nil {
 			return 0, err
 		}
@@ -131,13 +132,13 @@ func (l *limitBench) scan(ctx context.Context, buf []byte) (rows int, err error)
 	spec := storeapi.ReadSpec{Storage: limitTable, Range: vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}, Now: 1}
 	var r row.PageReader
 	for {
-		before := l.e.counts.entries.Load()
+		before := l.e.Counts.Entries.Load()
 		page, err := l.e.Read(ctx, &spec, buf)
 		if err != nil {
 			return rows, err
 		}
 		buf = page
-		rows += int(l.e.counts.entries.Load() - before)
+		rows += int(l.e.Counts.Entries.Load() - before)
 		if spec.After, err = stopOf(&r, page); err != nil || spec.After == nil {
 			return rows, err
 		}
@@ -172,7 +173,7 @@ func (l *limitBench) fill() error {
 		}
 	}
 	lower, upper := keys.TableSpan(limitTable)
-	return l.e.compactSpan(context.Background(), lower, upper)
+	return l.e.CompactSpan(context.Background(), lower, upper)
 }
 
 // MeasureLimits measures, in an empty directory, what Pebble alone and the engine reach on this machine, each for about
@@ -184,9 +185,9 @@ func MeasureLimits(ctx context.Context, fs disk.FS, dir string, d time.Duration)
 func measureLimits(ctx context.Context, fs disk.FS, dir string, d time.Duration, rows int64) ([]Limit, error) {
 	var limits []Limit
 	for i, c := range []struct {
-		mode    SyncMode
+		mode    core.SyncMode
 		waiting int
-	}{{SyncBatch, 1}, {SyncBatch, 16}, {SyncBatch, 64}, {SyncBatch, 256}, {SyncPeriodic, 1}} {
+	}{{core.SyncBatch, 1}, {core.SyncBatch, 16}, {core.SyncBatch, 64}, {core.SyncBatch, 256}, {core.SyncPeriodic, 1}} {
 		l, err := measureWrites(ctx, fs, fs.PathJoin(dir, fmt.Sprint("writes-", i)), c.mode, c.waiting, d)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", l.Name, err)
@@ -221,9 +222,9 @@ func takeTurns(ctx context.Context, name string, d time.Duration, raw, engine fu
 	return l, nil
 }
 
-func measureWrites(ctx context.Context, fs disk.FS, dir string, mode SyncMode, waiting int, d time.Duration) (l Limit, err error) {
+func measureWrites(ctx context.Context, fs disk.FS, dir string, mode core.SyncMode, waiting int, d time.Duration) (l Limit, err error) {
 	name := fmt.Sprintf("write 100 B, synced, %d waiting", waiting)
-	if mode == SyncPeriodic {
+	if mode == core.SyncPeriodic {
 		name = "write 100 B, synced every 10 ms"
 	}
 	raw, err := openLimits(fs, dir+"-raw", mode, true)
@@ -277,7 +278,7 @@ func (l *limitBench) writeUntil(ctx context.Context, deadline time.Time, waiting
 
 // measureReads measures point reads and scans over compacted rows, in one store.
 func measureReads(ctx context.Context, fs disk.FS, dir string, d time.Duration, rows int64) ([]Limit, error) {
-	engine, err := openLimits(fs, dir, SyncPeriodic, false)
+	engine, err := openLimits(fs, dir, core.SyncPeriodic, false)
 	if err != nil {
 		return nil, err
 	}

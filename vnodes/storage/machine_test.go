@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/hardware"
 	"github.com/nodedb/nodedb/vnodes/disk"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 )
 
 // A flush must fit into the disk's reserve, so memtables and the reserve grow together, and only on a large disk.
@@ -22,18 +24,18 @@ func TestTheStoreFollowsItsMachine(t *testing.T) {
 		{large, 1 << 40, "memtable 256, reserve 1024, compactions 4-65"},
 		{large, 512 << 20, "memtable 64, reserve 256, compactions 4-65"},
 	} {
-		fs := &smallDisk{FS: disk.Crashable()}
-		fs.free.Store(c.free)
-		e := openTest(t, fs, func(o *Options) { o.Machine = c.machine })
-		apply(t, e, insert(testTable, "k", "a", 1, "v"))
-		check(t, e.db.Flush())
+		fs := &SmallDisk{FS: disk.Crashable()}
+		fs.Free.Store(c.free)
+		e := OpenTest(t, fs, func(o *core.Options) { o.Machine = c.machine })
+		Apply(t, e, Insert(TestTable, "k", "a", 1, "v"))
+		Check(t, e.DB.Flush())
 		var p pebble.Options
-		e.configure(&p)
+		e.Configure(&p)
 		normal, most := p.CompactionConcurrencyRange()
-		got := fmt.Sprintf("memtable %d, reserve %d, compactions %d-%d", e.memTable>>20, e.space.floor>>20, normal, most)
+		got := fmt.Sprintf("memtable %d, reserve %d, compactions %d-%d", e.MemTableSize>>20, e.Space.Floor>>20, normal, most)
 		if got != c.want {
 			t.Errorf("%+v with %d MiB free: %s, want %s", c.machine, c.free>>20, got, c.want)
 		}
-		check(t, e.Close())
+		Check(t, e.Close())
 	}
 }

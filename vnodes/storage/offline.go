@@ -14,19 +14,23 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/series"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 )
 
 // This file opens stores that no node uses, to check and repair them, or to read what is left of them.
 
 // OpenToScrub opens a store that exists, and reads no table's file by itself: damage doesn't stop it. Logs and the manifest are checked as at each start.
-func OpenToScrub(o Options) (*Engine, error) { return openToScrub(o, nil) }
+func OpenToScrub(o core.Options) (*Engine, error) { return openToScrub(o, nil) }
 
-func openToScrub(o Options, r *rescue) (*Engine, error) {
-	o.scrubbing, o.Heal, o.Fatal = true, true, func(error) {} // whoever asks is told
-	o = o.withDefaults()
-	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("storage: %s is %w: %w", o.Dir, ErrNoStore, err)
+func openToScrub(o core.Options, r *integrity.Rescuer) (*Engine, error) {
+	o.Scrubbing, o.Heal, o.Fatal = true, true, func(error) {} // whoever asks is told
+	o = o.WithDefaults()
+	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, storefile.FormatFile)); errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("storage: %s is %w: %w", o.Dir, integrity.ErrNoStore, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("storage: %w", err)
 	}
@@ -34,12 +38,12 @@ func openToScrub(o Options, r *rescue) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, missing, err := manifestFiles(&o)
+	_, missing, err := core.ManifestFiles(&o)
 	if err == nil && len(missing) == 0 {
 		return e, nil
 	}
 	for _, name := range missing {
-		err = errors.Join(err, standIn(o.FS, o.FS.PathJoin(o.Dir, name)))
+		err = errors.Join(err, integrity.StandIn(o.FS, o.FS.PathJoin(o.Dir, name)))
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err
@@ -49,17 +53,17 @@ func openToScrub(o Options, r *rescue) (*Engine, error) {
 
 // openReadable takes the unreadable entries out of a store that no node uses, and opens it for reads. It calls found
 // before it changes a file.
-func openReadable(ctx context.Context, o Options, needed entryFilter, found func([]Damage) error) (*Engine, error) {
+func openReadable(ctx context.Context, o core.Options, needed integrity.EntryFilter, found func([]integrity.Damage) error) (*Engine, error) {
 	e, err := OpenToScrub(o)
 	if err != nil {
 		return nil, err
 	}
-	so, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
+	so, err := e.Integrity.Scrub(ctx, func(*integrity.Scrubbed, int) error { return nil })
 	if err == nil {
 		err = found(so.Damage)
 	}
 	for i := 0; err == nil && i < len(so.Damage); i++ {
-		err = e.Integrity.dropUnreadable(ctx, &so.Damage[i], needed)
+		err = e.Integrity.DropUnreadable(ctx, &so.Damage[i], needed)
 	}
 	if err := errors.Join(err, e.Close()); err != nil {
 		return nil, err
@@ -74,27 +78,27 @@ func openReadable(ctx context.Context, o Options, needed entryFilter, found func
 func OpenRemains(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
 ) (*Engine, error) {
-	return openRemains(ctx, fs, dir, tables, definitions, everyEntry, func([]Damage) error { return nil })
+	return openRemains(ctx, fs, dir, tables, definitions, integrity.EveryEntry, func([]integrity.Damage) error { return nil })
 }
 
 // openRemains is OpenRemains that passes the damage of rows to found, before it is forgotten.
 func openRemains(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
-	needed entryFilter, found func([]Damage) error,
+	needed integrity.EntryFilter, found func([]integrity.Damage) error,
 ) (*Engine, error) {
-	o := Options{FS: fs, Dir: dir, CacheBytes: minCacheBytes, RowBytes: 1}
-	finish := func(e *Engine, r Rescued) error {
+	o := core.Options{FS: fs, Dir: dir, CacheBytes: core.MinCacheBytes, RowBytes: 1}
+	finish := func(e *Engine, r integrity.Rescued) error {
 		// A store reads the newest points of a series table only when it opens.
 		if err := e.DefineSeries(definitions); err != nil || len(r.Files) == 0 {
 			return err
 		}
-		var lost Damage
+		var lost integrity.Damage
 		for _, f := range r.Files {
 			for _, id := range tables {
 				lost.Missing = append(lost.Missing, e.Integrity.LostSpans(f, id)...)
 			}
 		}
-		return found([]Damage{lost})
+		return found([]integrity.Damage{lost})
 	}
 	if _, err := Rescue(ctx, o, RescueOptions{Finish: finish}); err != nil {
 		return nil, err
@@ -103,9 +107,9 @@ func openRemains(
 	if err != nil {
 		return nil, err
 	}
-	kinds := map[row.StorageID]TableKind{}
+	kinds := map[row.StorageID]core.TableKind{}
 	for _, id := range tables {
-		kinds[id] = OnDisk
+		kinds[id] = core.OnDisk
 	}
 	if err := e.SetTables(kinds, keys.MaxStorageID); err != nil {
 		return nil, errors.Join(err, e.Close())
@@ -115,14 +119,14 @@ func openRemains(
 
 // SalvageCopy cuts the damage out of the checkpoint in from, and makes a checkpoint of some of its tables in to. It returns
 // the spans that the new checkpoint lacks. Damaged system entries, such as votes, stay if the rows can be read.
-func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.StorageID) (lost []Span, err error) {
-	o := Options{FS: fs, Dir: from, CacheBytes: minCacheBytes, Still: true, Fatal: func(error) {}}
+func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.StorageID) (lost []lostspan.Span, err error) {
+	o := core.Options{FS: fs, Dir: from, CacheBytes: core.MinCacheBytes, Still: true, Fatal: func(error) {}}
 	e, err := OpenToScrub(o)
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.Integrity.Scrub(ctx, func(*Scrubbed, int) error { return nil })
-	damage := slices.DeleteFunc(found.Damage, func(d Damage) bool { return d.System && len(d.Spans) == 0 })
+	found, err := e.Integrity.Scrub(ctx, func(*integrity.Scrubbed, int) error { return nil })
+	damage := slices.DeleteFunc(found.Damage, func(d integrity.Damage) bool { return d.System && len(d.Spans) == 0 })
 	if err == nil && len(damage) > 0 {
 		err = e.Integrity.CutOutDamage(ctx, damage)
 	}
@@ -133,7 +137,7 @@ func SalvageCopy(ctx context.Context, fs disk.FS, from, to string, tables []row.
 		return nil, err
 	}
 	lost, err = e.Lost()
-	ownEntries := e.scanSpace(keys.SpaceEngine, "", "", func(string, []byte) bool { return true })
+	ownEntries := e.ScanSpace(keys.SpaceEngine, "", "", func(string, []byte) bool { return true })
 	// Without a flush since Open, Pebble 2.1.7 gives a checkpoint an empty manifest.
 	return lost, cmp.Or(err, ownEntries, e.Flush(ctx), e.Checkpoint(to, tables), e.Close())
 }
@@ -144,7 +148,7 @@ type RescueOptions struct {
 	KeepIn string
 	// Finish gets the store as from OpenToScrub, and deals with what was lost. Until it has succeeded, Open refuses a
 	// store in which a file was replaced. It may be nil, and must be safe to repeat.
-	Finish func(*Engine, Rescued) error
+	Finish func(*Engine, integrity.Rescued) error
 }
 
 // Rescue makes a closed store open again after damage to its WALs, its manifest or its system entries. It leaves damaged
@@ -154,49 +158,49 @@ type RescueOptions struct {
 //  2. Each damaged SSTable of system entries is replaced by its readable entries.
 //  3. Pebble rewrites those SSTables, so that the manifest describes them again.
 //  4. The entries of CopyEntries are restored, and the engine's other entries get values that are always right.
-func Rescue(ctx context.Context, o Options, ro RescueOptions) (Rescued, error) {
-	o = o.withDefaults()
-	r, err := newRescue(&o, ro.KeepIn)
+func Rescue(ctx context.Context, o core.Options, ro RescueOptions) (integrity.Rescued, error) {
+	o = o.WithDefaults()
+	r, err := integrity.NewRescuer(&o, ro.KeepIn)
 	if err != nil {
-		return Rescued{}, err
+		return integrity.Rescued{}, err
 	}
-	o.unloaded, o.scrubbing, o.Heal, o.Fatal = true, true, true, func(error) {}
-	step := func(open func(Options, *rescue) (*Engine, error), do func(*Engine) error) error {
+	o.Unloaded, o.Scrubbing, o.Heal, o.Fatal = true, true, true, func(error) {}
+	step := func(open func(core.Options, *integrity.Rescuer) (*Engine, error), do func(*Engine) error) error {
 		e, err := open(o, r)
 		if err != nil {
 			return err
 		}
 		return cmp.Or(do(e), e.Close())
 	}
-	if _, missing := o.FS.Stat(o.FS.PathJoin(o.Dir, formatFile)); missing != nil { // the inspection restores it
+	if _, missing := o.FS.Stat(o.FS.PathJoin(o.Dir, storefile.FormatFile)); missing != nil { // the inspection restores it
 		err = step(open, func(*Engine) error { return nil })
 	}
 	if err == nil {
-		err = step(openToScrub, func(e *Engine) error { return r.replaceSSTables(ctx, &e.Integrity) })
+		err = step(openToScrub, func(e *Engine) error { return r.ReplaceSSTables(ctx, &e.Integrity) })
 	}
 	if err == nil && len(r.Files) > 0 {
-		err = step(openToScrub, func(e *Engine) error { return r.restoreEntries(ctx, &e.Integrity) })
+		err = step(openToScrub, func(e *Engine) error { return r.RestoreEntries(ctx, &e.Integrity) })
 	}
-	if o.unloaded = false; err == nil && ro.Finish != nil {
+	if o.Unloaded = false; err == nil && ro.Finish != nil {
 		err = step(openToScrub, func(e *Engine) error { return ro.Finish(e, r.Rescued) })
 	}
 	if err == nil && len(r.Files) > 0 {
-		err = r.finish()
+		err = r.Finish()
 	}
 	return r.Rescued, err
 }
 
 // TryRescue shows what Rescue would do, and changes no file of the store. It rescues hard links to the files in another
 // directory, calls look with the result, and deletes that directory.
-func TryRescue(ctx context.Context, o Options, dir string, look func(*Engine, Rescued) error) (err error) {
-	o = o.withDefaults()
-	if err := checkIsStore(&o); err != nil {
+func TryRescue(ctx context.Context, o core.Options, dir string, look func(*Engine, integrity.Rescued) error) (err error) {
+	o = o.WithDefaults()
+	if err := integrity.CheckIsStore(&o); err != nil {
 		return err
 	}
 	fs := o.FS
 	lock, err := pebble.LockDirectory(o.Dir, fs)
 	if err != nil {
-		return lockError(o.Dir, err)
+		return core.LockError(o.Dir, err)
 	}
 	defer func() { err = cmp.Or(err, lock.Close()) }()
 	made := dir
@@ -223,8 +227,8 @@ func TryRescue(ctx context.Context, o Options, dir string, look func(*Engine, Re
 // openForSalvage implements remainsOpener.
 func openForSalvage(
 	ctx context.Context, fs disk.FS, dir string, tables []row.StorageID, definitions map[row.StorageID]series.Definition,
-	needed entryFilter, found func([]Damage) error,
-) (*Store, error) {
+	needed integrity.EntryFilter, found func([]integrity.Damage) error,
+) (*core.Store, error) {
 	e, err := openRemains(ctx, fs, dir, tables, definitions, needed, found)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"testing"
@@ -8,7 +8,5 @@ import (
 
 func TestWithRandomSizes(t *testing.T) {
 	t.Setenv("RAPID_CHECKS", "25")
-	sizetest.Rerun(t, 1, "TestEngineAgainstTwin", "TestSeriesTableEqualsOrdinaryTable", "TestIndexAgainstTwin",
-		"TestIndexOfWholeRows", "TestIngestIsAMerge", "TestFreeingChangesNoRead", "TestSweepLeavesWhatIsShown",
-		"TestLargeRowsAreTheMergeOfTheirWrites", "TestReadsByTagsEqualFilteredReads", "TestTheSweeperRemovesNoLiveEntry")
+	sizetest.Rerun(t, 1, "TestEngineAgainstTwin")
 }

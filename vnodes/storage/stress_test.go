@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -21,17 +23,17 @@ import (
 func TestEverythingAtOnce(t *testing.T) {
 	testscale.Require(t, testscale.CI)
 	const rounds = 150
-	e := openTest(t, disk.Crashable())
+	e := OpenTest(t, disk.Crashable())
 	var stop atomic.Bool
 	var writers, others sync.WaitGroup
-	for _, id := range []row.StorageID{testTable, memoryTable} {
+	for _, id := range []row.StorageID{TestTable, MemoryTable} {
 		key := fmt.Sprint("k", id)
 		writers.Go(func() {
 			for i := range rounds {
 				value := fmt.Sprintf("%06d", i)
-				m := insert(id, key, "a", int64(i+1), value)
-				m.Rows = append(m.Rows, insert(id, key, "b", int64(i+1), value).Rows...)
-				if err := applyErr(e, m); err != nil {
+				m := Insert(id, key, "a", int64(i+1), value)
+				m.Rows = append(m.Rows, Insert(id, key, "b", int64(i+1), value).Rows...)
+				if err := ApplyErr(e, m); err != nil {
 					t.Error(err)
 				}
 			}
@@ -39,7 +41,7 @@ func TestEverythingAtOnce(t *testing.T) {
 		others.Go(func() {
 			last := ""
 			for !stop.Load() {
-				got := values(readAll(t, e, partition(id, key)))
+				got := Values(ReadAll(t, e, Partition(id, key)))
 				if len(got) == 0 {
 					continue
 				}
@@ -52,14 +54,14 @@ func TestEverythingAtOnce(t *testing.T) {
 		})
 	}
 	background := []func() error{
-		e.db.Flush,
-		func() error { return e.DeleteRange(testTable, tokenRangeOf("nobody")) },
+		e.DB.Flush,
+		func() error { return e.DeleteRange(TestTable, TokenRangeOf("nobody")) },
 		func() error {
-			return e.SetTables(map[row.StorageID]TableKind{testTable: OnDisk, memoryTable: InMemory}, 10)
+			return e.SetTables(map[row.StorageID]core.TableKind{TestTable: core.OnDisk, MemoryTable: core.InMemory}, 10)
 		},
 		func() error {
 			s := e.NewSnapshot()
-			spec := partition(testTable, "k7")
+			spec := Partition(TestTable, "k7")
 			_, err := s.Read(context.Background(), &spec, nil)
 			return errors.Join(err, s.Close())
 		},
@@ -78,10 +80,10 @@ func TestEverythingAtOnce(t *testing.T) {
 	writers.Wait()
 	stop.Store(true)
 	others.Wait()
-	for _, id := range []row.StorageID{testTable, memoryTable} {
-		if got := values(readAll(t, e, partition(id, fmt.Sprint("k", id)))); len(got) != 2 || !strings.HasSuffix(got[1], fmt.Sprintf("=%06d", rounds-1)) {
+	for _, id := range []row.StorageID{TestTable, MemoryTable} {
+		if got := Values(ReadAll(t, e, Partition(id, fmt.Sprint("k", id)))); len(got) != 2 || !strings.HasSuffix(got[1], fmt.Sprintf("=%06d", rounds-1)) {
 			t.Errorf("table %d: %q", id, got)
 		}
 	}
-	check(t, e.Close())
+	Check(t, e.Close())
 }

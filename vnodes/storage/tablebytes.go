@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 )
@@ -16,19 +17,19 @@ const measuredBytes = 256 << 10
 // TableBytes is the Size of a whole table, for people. Pebble estimates by blocks, which small tables share, so Size gives
 // each of them the bytes of its neighbours too. TableBytes counts no more than the table's own keys and values.
 func (e *Engine) TableBytes(id row.StorageID) (uint64, error) {
-	estimate, err := e.Size(id, allTokens)
+	estimate, err := e.Size(id, core.AllTokens)
 	if err != nil || estimate == 0 || estimate > measuredBytes {
 		return estimate, err
 	}
-	if err := e.enter(); err != nil {
+	if err := e.Enter(); err != nil {
 		return 0, err
 	}
-	defer e.leave()
-	if t, err := e.tables.Load().find(id); err != nil || t.memory != nil {
+	defer e.Leave()
+	if t, err := e.Tables.Load().Find(id); err != nil || t.Memory != nil {
 		return estimate, err
 	}
 	lower, upper := keys.TableSpan(id)
-	it, err := lend.Iter(e.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
+	it, err := lend.Iter(e.DB.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, OnlyReadGuaranteedDurable: true}))
 	if err != nil {
 		return 0, err
 	}

@@ -29,13 +29,13 @@ func usageOf(m *pebble.Metrics) Usage {
 
 // Usage returns the store's disk space; all zero once the store is closed.
 func (e *Engine) Usage() Usage {
-	if e.enter() != nil {
+	if e.Enter() != nil {
 		return Usage{}
 	}
-	defer e.leave()
-	u := usageOf(e.db.Metrics())
-	for _, t := range e.tables.Load().all {
-		u.Unflushed += t.unflushedBytes()
+	defer e.Leave()
+	u := usageOf(e.DB.Metrics())
+	for _, t := range e.Tables.Load().All {
+		u.Unflushed += t.UnflushedBytes()
 	}
 	return u
 }
@@ -44,11 +44,11 @@ func (e *Engine) Usage() Usage {
 func (e *Engine) showPebble(r *metrics.Registry) {
 	show := func(name, help string, value func(*pebble.Metrics) float64) {
 		r.GaugeFunc(name, help, func() float64 {
-			if e.enter() != nil {
+			if e.Enter() != nil {
 				return 0
 			}
-			defer e.leave()
-			return value(e.db.Metrics())
+			defer e.Leave()
+			return value(e.DB.Metrics())
 		})
 	}
 	show("nodedb_storage_disk_bytes", "Disk space used by the store: SSTables, the commit log and files that await deletion.", func(m *pebble.Metrics) float64 { return float64(usageOf(m).Total) })
@@ -57,7 +57,7 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 	show("nodedb_storage_blob_bytes", "Disk space used by blob files, which hold large rows and the chunks of S3 objects.",
 		func(m *pebble.Metrics) float64 { return float64(m.BlobFiles.LiveSize) })
 	show("nodedb_storage_blob_garbage_bytes", "Deleted or overwritten rows and chunks that still take space in blob files, as of the last compaction.",
-		blobGarbageBytes)
+		BlobGarbageBytes)
 	show("nodedb_storage_commit_log_bytes", "Disk space used by the commit log, including files kept for reuse.",
 		func(m *pebble.Metrics) float64 { return float64(usageOf(m).CommitLog) })
 	show("nodedb_storage_memtable_bytes", "Size of the memtables, including those being flushed.", func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
@@ -65,14 +65,14 @@ func (e *Engine) showPebble(r *metrics.Registry) {
 	show("nodedb_storage_cache_hits", "Block cache hits since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
 	show("nodedb_storage_cache_misses", "Block cache misses since the node started.", func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
 	show("nodedb_storage_read_amplification", "Largest number of SSTables that a read of one row may have to consult.", func(m *pebble.Metrics) float64 { return float64(m.ReadAmp()) })
-	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", writtenBytes)
+	show("nodedb_storage_written_bytes", "Bytes written by the commit log, flushes and compactions since the node started.", WrittenBytes)
 	show("nodedb_storage_compaction_debt_bytes", "Estimated bytes that compaction has to rewrite to catch up.", func(m *pebble.Metrics) float64 {
 		return float64(m.Compact.EstimatedDebt)
 	})
 }
 
-// writtenBytes returns the bytes of all logs, SSTables and blob files that were written.
-func writtenBytes(m *pebble.Metrics) float64 {
+// WrittenBytes returns the bytes of all logs, SSTables and blob files that were written.
+func WrittenBytes(m *pebble.Metrics) float64 {
 	n := m.WAL.BytesWritten
 	for i := range m.Levels {
 		n += m.Levels[i].TableBytesFlushed + m.Levels[i].TableBytesCompacted
@@ -81,8 +81,8 @@ func writtenBytes(m *pebble.Metrics) float64 {
 	return float64(n)
 }
 
-// blobGarbageBytes estimates the disk space of unreferenced values. Pebble counts them before compression.
-func blobGarbageBytes(m *pebble.Metrics) float64 {
+// BlobGarbageBytes estimates the disk space of unreferenced values. Pebble counts them before compression.
+func BlobGarbageBytes(m *pebble.Metrics) float64 {
 	values := float64(m.BlobFiles.ValueSize)
 	compression := min(1, float64(m.BlobFiles.LiveSize)/max(values, 1))
 	return max(0, values-float64(m.BlobFiles.ReferencedValueSize)) * compression
@@ -90,10 +90,10 @@ func blobGarbageBytes(m *pebble.Metrics) float64 {
 
 // Backlog is how many compactions run, and how many bytes they are behind.
 func (e *Engine) Backlog() (running int64, debt uint64) {
-	if e.enter() != nil {
+	if e.Enter() != nil {
 		return 0, 0
 	}
-	defer e.leave()
-	m := e.db.Metrics()
+	defer e.Leave()
+	m := e.DB.Metrics()
 	return m.Compact.NumInProgress, m.Compact.EstimatedDebt
 }

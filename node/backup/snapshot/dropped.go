@@ -83,7 +83,7 @@ func (k *Keeper) takeDropped(ctx context.Context, s *Snapshot, st *metalog.State
 		s.Young = !slices.ContainsFunc(tables, k.ages.isOld)
 		return k.Shelf.takeRows(s, &described, tables, rows)
 	}
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	flushed, err := k.Store.Integrity.FlushForCheckpoint(ctx)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 )
 
 const (
@@ -79,7 +80,7 @@ func (k *Keeper) Take(ctx context.Context, name string, ttl time.Duration, names
 // TakeRequested is Take with all options.
 func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error) {
 	ring := k.Cluster.View().Ring.Epoch()
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	flushed, err := k.Store.Integrity.FlushForCheckpoint(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -113,10 +114,10 @@ func (k *Keeper) TakeRequested(ctx context.Context, r Request) (*Snapshot, error
 }
 
 // flushPinned flushes what was written since the last flush, while the caller keeps the ring from changing again.
-func (k *Keeper) flushPinned(ctx context.Context) (storage.Flushed, error) {
+func (k *Keeper) flushPinned(ctx context.Context) (integrity.Flushed, error) {
 	ctx, cancel := context.WithTimeout(ctx, pinnedFlushTimeout)
 	defer cancel()
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	flushed, err := k.Store.Integrity.FlushForCheckpoint(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		refusal := wire.Errorf(wire.CodeOverloaded, "the ring changed while the snapshot was taken; try again")
 		return flushed, dberr.With(dberr.RingChanged, refusal)
@@ -126,7 +127,7 @@ func (k *Keeper) flushPinned(ctx context.Context) (storage.Flushed, error) {
 
 // shelve takes a snapshot under the state st, which the caller has pinned.
 func (k *Keeper) shelve(
-	st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table, flushed storage.Flushed,
+	st *metalog.State, s *Snapshot, ttl time.Duration, tables []*schema.Table, flushed integrity.Flushed,
 ) (*Snapshot, error) {
 	k.stamp(s, ttl)
 	return s, k.Shelf.Take(s, st, tables, flushed)
@@ -173,7 +174,7 @@ func (k *Keeper) BeforeCleanup(
 	if len(tables) == 0 || !k.hasRoom(name) {
 		return nil
 	}
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	flushed, err := k.Store.Integrity.FlushForCheckpoint(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -28,7 +29,7 @@ func (c changingRing) Pin() (*metalog.State, func()) {
 // Spans and automatic replication change the ring without an operator.
 func TestASnapshotFlushesAgainIfTheRingChanges(t *testing.T) {
 	fs := disk.Memory()
-	store, openErr := storage.Open(storage.Options{FS: fs, Dir: "/store"})
+	store, openErr := storage.Open(core.Options{FS: fs, Dir: "/store"})
 	hlc := clock.New(clock.Options{})
 	if openErr != nil {
 		t.Fatal(openErr)

@@ -12,17 +12,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 func TestASnapshotWithALeaseLastsWhileItIsRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.Memory()
-		store, err := storage.Open(storage.Options{FS: fs, Dir: "/store"})
+		store, err := storage.Open(core.Options{FS: fs, Dir: "/store"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = store.Close() }()
-		flushed, err := store.FlushForCheckpoint(t.Context())
+		flushed, err := store.Integrity.FlushForCheckpoint(t.Context())
 		h := &Shelf{FS: fs, Dir: "/snapshots", Store: store, Logger: slog.New(slog.DiscardHandler)}
 		for name, lease := range map[string]int{"abandoned": 10, "always": 0, "first": 10, "second": 10} {
 			err = errors.Join(err, h.Take(&Snapshot{Name: name, Lease: lease}, &metalog.State{Catalog: schema.Empty()}, nil, flushed))

@@ -11,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // DROP and cdc = false delete a change log, whose last changes are in no archive yet. So each node keeps its part of the
@@ -60,7 +61,7 @@ func (k *Keeper) KeepLogs(st, next *metalog.State) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), autoSnapshotTimeout)
 	defer cancel()
-	flushed, err := k.Store.FlushForCheckpoint(ctx)
+	flushed, err := k.Store.Integrity.FlushForCheckpoint(ctx)
 	if err == nil {
 		_, err = k.shelve(st, s, ttl, hidden, flushed)
 	}
@@ -93,7 +94,7 @@ func (h *Shelf) ReadLogs(name string, read func(*Snapshot, *metalog.State, *stor
 	if err != nil {
 		return fmt.Errorf("reading the metadata of snapshot %s: %w", name, err)
 	}
-	store, err := storage.Open(storage.Options{
+	store, err := storage.Open(core.Options{
 		FS: h.FS, Dir: h.FS.PathJoin(h.Dir, name), Still: true, CacheBytes: logCacheBytes, RowBytes: -1,
 		Fatal: func(error) {}, // reads fail with the reason
 	})
@@ -101,9 +102,9 @@ func (h *Shelf) ReadLogs(name string, read func(*Snapshot, *metalog.State, *stor
 		return fmt.Errorf("opening snapshot %s: %w", name, err)
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	kinds := map[row.StorageID]storage.TableKind{}
+	kinds := map[row.StorageID]core.TableKind{}
 	for _, log := range s.Logs {
-		kinds[row.StorageID(log)] = storage.OnDisk
+		kinds[row.StorageID(log)] = core.OnDisk
 	}
 	if err := store.SetTables(kinds, st.Catalog.Highest); err != nil {
 		return err

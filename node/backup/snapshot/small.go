@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -90,7 +91,7 @@ type storeFile struct {
 func emptyStore() (files []storeFile, err error) {
 	const dir = "/checkpoint"
 	fs := disk.Memory()
-	store, err := storage.Open(storage.Options{
+	store, err := storage.Open(core.Options{
 		FS: fs, Dir: "/store", Still: true, CacheBytes: logCacheBytes, RowBytes: -1, Fatal: func(error) {},
 	})
 	if err != nil {

@@ -22,6 +22,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // Version is that of a Snapshot's JSON.
@@ -65,7 +67,7 @@ func encodeState(st *metalog.State) []byte {
 }
 
 // SpansOf converts spans.
-func SpansOf(spans []storage.Span) (list []LostSpan) {
+func SpansOf(spans []lostspan.Span) (list []LostSpan) {
 	for _, s := range spans {
 		list = append(list, LostSpan(s))
 	}
@@ -87,7 +89,7 @@ type Shelf struct {
 }
 
 // Take links what is flushed of some tables, and completes s. REQUIRES: st stays the node's state meanwhile.
-func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flushed storage.Flushed) error {
+func (h *Shelf) Take(s *Snapshot, st *metalog.State, tables []*schema.Table, flushed integrity.Flushed) error {
 	return h.put(s, st, tables, func(dir string) (map[string]uint32, error) {
 		var ids []row.StorageID
 		for _, t := range tables {

@@ -10,6 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {
@@ -20,10 +21,10 @@ func TestWhatOutlastsAPowerLossAndItsTime(t *testing.T) {
 		}
 	}
 	fs, now := disk.Crashable(), time.Unix(1e9, 0)
-	store, err := storage.Open(storage.Options{FS: fs, Dir: "/store"})
+	store, err := storage.Open(core.Options{FS: fs, Dir: "/store"})
 	must(err)
 	defer func() { must(store.Close()) }()
-	flushed, err := store.FlushForCheckpoint(t.Context())
+	flushed, err := store.Integrity.FlushForCheckpoint(t.Context())
 	must(err)
 	h := &Shelf{FS: fs, Dir: "/snapshots", Store: store}
 	for name, expires := range map[string]time.Time{"always": {}, "later": now.Add(time.Second), "over": now.Add(-time.Second)} {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/storefile"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -119,7 +119,7 @@ func (s *subject) try(t *testing.T, f File, how string, damage func(disk.FS) (bo
 			}
 		case !maps.Equal(before, after):
 			t.Errorf("the directory has changed, although the start failed: %v", err)
-		case f.Kind == Format && errors.Is(err, storage.ErrTooNew): // a flipped digit
+		case f.Kind == Format && errors.Is(err, storefile.ErrTooNew): // a flipped digit
 		case !slices.Contains(mayRefuse, f.Kind):
 			t.Errorf("the file can be made again, yet: %v", err)
 		case (f.Kind == TablespaceRecord || f.Kind == TablespaceLabel) &&

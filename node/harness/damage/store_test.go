@@ -12,13 +12,14 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-var storeTables = map[row.StorageID]storage.TableKind{1: storage.OnDisk, 2: storage.InBlobFiles}
+var storeTables = map[row.StorageID]core.TableKind{1: core.OnDisk, 2: core.InBlobFiles}
 
 func openStore(fs disk.FS) (*storage.Engine, error) {
-	e, err := storage.Open(storage.Options{
+	e, err := storage.Open(core.Options{
 		FS: fs, Dir: dataDir + "/store", CacheBytes: 8 << 20, RowBytes: -1, Fatal: func(error) {}, EagerBlobBytes: 512,
 	})
 	if err == nil {

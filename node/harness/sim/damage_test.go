@@ -20,6 +20,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -179,7 +181,7 @@ func TestHealingBringsNoPurgedRowBack(t *testing.T) {
 		s.fill(consistency.All, 10)
 		s.kill(1)
 		m := s.machines[0]
-		e, err := storage.OpenToScrub(storage.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
+		e, err := storage.OpenToScrub(core.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
 		s.succeed(err)
 		s.succeed(errors.Join(e.Flush(s.t.Context()), e.Checkpoint("/data/snapshots/.earlier", []row.StorageID{1}), e.Close()))
 		s.allOn()
@@ -188,7 +190,7 @@ func TestHealingBringsNoPurgedRowBack(t *testing.T) {
 			s.t.Fatal("nothing was purged")
 		}
 		s.cutOut(1, vnodes.MinToken, vnodes.MaxToken)
-		s.succeed(m.disk.mu.mem.Rename("/data/snapshots/.earlier", "/data/snapshots/"+storage.SalvagePrefix+"1"))
+		s.succeed(m.disk.mu.mem.Rename("/data/snapshots/.earlier", "/data/snapshots/"+integrity.SalvagePrefix+"1"))
 		if n := s.alone(); n != 14 {
 			s.t.Errorf("%d rows, want 14", n)
 		}
@@ -362,7 +364,7 @@ func TestTwoNodesWithDamagedPaxosStateKeepServing(t *testing.T) {
 		const entries = 400
 		for _, m := range s.machines[:2] {
 			s.kill(m.i)
-			e, err := storage.OpenToScrub(storage.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
+			e, err := storage.OpenToScrub(core.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
 			s.succeed(err)
 			var pairs []storeapi.Pair
 			for n := range entries {

@@ -31,6 +31,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -250,11 +251,11 @@ func (s story) tamper(i int, log bool, change func(*row.Mutation)) {
 		spec.Storage = t.Log.Storage
 	}
 	s.kill(i)
-	e, err := storage.Open(storage.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store", Fatal: func(error) {}})
+	e, err := storage.Open(core.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store", Fatal: func(error) {}})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	err = e.SetTables(map[row.StorageID]storage.TableKind{t.Storage: storage.OnDisk, t.Log.Storage: storage.OnDisk}, t.Log.Storage)
+	err = e.SetTables(map[row.StorageID]core.TableKind{t.Storage: core.OnDisk, t.Log.Storage: core.OnDisk}, t.Log.Storage)
 	page, errRead := e.Read(s.t.Context(), &spec, nil)
 	partitions, _, errPage := row.PageMutations(spec.Storage, page)
 	for n := range partitions {

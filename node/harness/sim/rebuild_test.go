@@ -9,19 +9,22 @@ import (
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // cutOut stops a machine, and does to it what a scrub does that can't read these tokens of check.t.
 func (s story) cutOut(i int, first, last vnodes.Token) {
 	s.kill(i)
-	s.cutOutSpan(i, storage.Span{Storage: 1, First: first, Last: last})
+	s.cutOutSpan(i, lostspan.Span{Storage: 1, First: first, Last: last})
 }
 
 // cutOutSpan is cutOut for any table, on a machine that is off.
-func (s story) cutOutSpan(i int, span storage.Span) {
-	e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store"})
+func (s story) cutOutSpan(i int, span lostspan.Span) {
+	e, err := storage.OpenToScrub(core.Options{FS: s.machines[i-1].disk.mu.mem, Dir: "data/store"})
 	if err == nil {
-		err = errors.Join(e.Integrity.CutOutDamage(s.t.Context(), []storage.Damage{{Spans: []storage.Span{span}}}), e.Close())
+		err = errors.Join(e.Integrity.CutOutDamage(s.t.Context(), []integrity.Damage{{Spans: []lostspan.Span{span}}}), e.Close())
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -76,10 +79,10 @@ func TestAnAcceptedLossKeepsWhatOtherReplicasWithhold(t *testing.T) {
 		if time.Sleep(time.Minute); s.metric(1, "purge_freed_bytes_total") == 0 {
 			s.t.Fatal("nothing was purged")
 		}
-		all := []storage.Damage{{Spans: []storage.Span{{Storage: 1, First: vnodes.MinToken, Last: vnodes.MaxToken}}}}
+		all := []integrity.Damage{{Spans: []lostspan.Span{{Storage: 1, First: vnodes.MinToken, Last: vnodes.MaxToken}}}}
 		for i, salvageDir := range []string{"", "/data/snapshots", "/data/snapshots"} {
 			s.kill(i + 1)
-			e, err := storage.OpenToScrub(storage.Options{FS: s.machines[i].disk.mu.mem, Dir: "/data/store", SalvageDir: salvageDir})
+			e, err := storage.OpenToScrub(core.Options{FS: s.machines[i].disk.mu.mem, Dir: "/data/store", SalvageDir: salvageDir})
 			s.succeed(err)
 			if s.succeed(e.Integrity.CutOutDamage(s.t.Context(), all)); i == 0 {
 				s.succeed(e.Integrity.AcceptLoss())
@@ -101,7 +104,7 @@ func TestTheRebuildOfAnIndexDoesNotBlockAReplacement(t *testing.T) {
 		time.Sleep(noticed)
 		s.kill(1)
 		s.kill(2)
-		e, err := storage.OpenToScrub(storage.Options{FS: s.machines[1].disk.mu.mem, Dir: "/data/store"})
+		e, err := storage.OpenToScrub(core.Options{FS: s.machines[1].disk.mu.mem, Dir: "/data/store"})
 		s.succeed(err)
 		s.succeed(errors.Join(e.Integrity.RequireRecheck(1), e.Close(), s.machines[0].disk.mu.mem.RemoveAll("/data/store")))
 		s.machines[1].turnOn()

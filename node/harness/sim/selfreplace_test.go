@@ -13,6 +13,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 )
 
 const (
@@ -95,7 +97,7 @@ func TestSelfReplacementBringsNoPurgedRowBack(t *testing.T) {
 			s.fill(consistency.All, 10)
 			s.kill(1)
 			m := s.machines[0]
-			e, err := storage.OpenToScrub(storage.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
+			e, err := storage.OpenToScrub(core.Options{FS: m.disk.mu.mem, Dir: "/data/store"})
 			s.succeed(err)
 			s.succeed(errors.Join(e.Flush(s.t.Context()), e.Checkpoint("/data/earlier", []row.StorageID{1}), e.Close()))
 			s.allOn()
@@ -109,7 +111,7 @@ func TestSelfReplacementBringsNoPurgedRowBack(t *testing.T) {
 			}
 			s.flipLargest(1, damage.Manifest, 0.5)
 			s.succeed(disk.MakeDir(m.disk.mu.mem, "/data/snapshots"))
-			s.succeed(m.disk.mu.mem.Rename("/data/earlier", "/data/snapshots/"+storage.SalvagePrefix+"1"))
+			s.succeed(m.disk.mu.mem.Rename("/data/earlier", "/data/snapshots/"+integrity.SalvagePrefix+"1"))
 			m.turnOn()
 			time.Sleep(healedIn)
 			s.wantFinding(2, finding)

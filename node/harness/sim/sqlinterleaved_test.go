@@ -24,7 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 var interleavings = flag.Uint64("interleavings", 0, "run so many seeds of TestInterleavedSchemaChanges, from -seed on")
@@ -184,7 +184,7 @@ func (r *interleaving) age() {
 	}
 	_, t := table()
 	r.machines[0].crash(disk.Cut{Keep: 100})
-	r.cutOutSpan(1, storage.Span{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
+	r.cutOutSpan(1, lostspan.Span{Storage: t.Storage, First: vnodes.MinToken, Last: vnodes.MaxToken})
 	r.allOn()
 	time.Sleep(noticed)
 }

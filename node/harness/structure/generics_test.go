@@ -22,7 +22,7 @@ var storeUsers = []string{
 func TestFewPackagesImportTheStore(t *testing.T) {
 	all, _ := load(t)
 	for _, s := range all {
-		if !s.test && slices.Contains(s.own(), "vnodes/storage") && !slices.Contains(storeUsers, s.pkg) {
+		if !s.test && slices.ContainsFunc(s.own(), isEngine) && !isIn(s.pkg, store) && !slices.Contains(storeUsers, s.pkg) {
 			t.Errorf("%s may not import vnodes/storage: take an interface, and the types of vnodes/storeapi", s.path)
 		}
 	}

@@ -22,7 +22,7 @@ func TestPebblesInternalsStayInDirect(t *testing.T) {
 	}
 	all, _ := load(t)
 	for _, s := range all {
-		usesPebble := s.pkg == "vnodes/storage" || strings.HasPrefix(s.pkg, "vnodes/disk") ||
+		usesPebble := isIn(s.pkg, "vnodes/storage") || strings.HasPrefix(s.pkg, "vnodes/disk") ||
 			bytes.Contains(s.raw, []byte(`"github.com/cockroachdb/pebble`))
 		if s.test || s.pkg == direct || !usesPebble {
 			continue

@@ -11,7 +11,8 @@ import (
 const maxRecompiled = 2
 
 // A package with tests of its own is compiled again for them. If its external tests import a package that imports it, then
-// so is everything in between. That costs every go test ./... minutes.
+// so is everything in between. That costs every go test ./... minutes. The store's parts are tested in a whole engine, which
+// costs a few seconds.
 func TestTestsCompileFewPackagesAgain(t *testing.T) {
 	all, _ := load(t)
 	imports, external, hasInternal := map[string][]string{}, map[string][]string{}, map[string]bool{}
@@ -38,7 +39,7 @@ func TestTestsCompileFewPackagesAgain(t *testing.T) {
 			return found
 		}
 		visit(external[tested])
-		maps.DeleteFunc(reaches, func(p string, found bool) bool { return !found || p == tested })
+		maps.DeleteFunc(reaches, func(p string, found bool) bool { return !found || p == tested || isIn(tested, store) && isIn(p, store) })
 		if len(reaches) > maxRecompiled {
 			t.Errorf("the external tests of %s make Go compile %v again: move them to query/integration or node/integration",
 				tested, slices.Sorted(maps.Keys(reaches)))

@@ -62,11 +62,11 @@ func TestTheStoreReadsPebbleThroughLending(t *testing.T) {
 	// A frozenState is never read, only cloned. An SSTable's own iterator takes other arguments.
 	plain := regexp.MustCompile(`= [\w.]+\.(NewIter\((&|o\)|nil\))|Clone\(pebble)|closer, [\w.]+ :?= [\w.]+\.Get\(`)
 	for _, s := range all {
-		if s.test || !isIn(s.pkg, "vnodes/storage") || s.pkg == "vnodes/storage/direct" {
+		if s.test || !isIn(s.pkg, "vnodes/storage") || s.pkg == "vnodes/storage/direct" || s.pkg == "vnodes/storage/storetest" {
 			continue
 		}
 		for line := range strings.Lines(string(s.raw)) {
-			if plain.MatchString(line) && !strings.Contains(line, "it, _ := si.db.NewIter(nil)") {
+			if plain.MatchString(line) && !strings.Contains(line, "it, _ := e.DB.NewIter(nil)") {
 				t.Errorf("%s: pass the results to lend.Iter or lend.Value: %s", s.path, strings.TrimSpace(line))
 			}
 		}

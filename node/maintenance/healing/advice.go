@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -116,10 +116,10 @@ func keptFolders(paths []string) (stores, repairs []string) {
 }
 
 // fixOf says what to do about damage that stays in a running node for a reason.
-func (h *Healer) fixOf(stays []storage.Damage, why error) string {
+func (h *Healer) fixOf(stays []integrity.Damage, why error) string {
 	st := h.State()
-	onlyCopy := slices.ContainsFunc(stays, func(d storage.Damage) bool { return mayCutOut(st, h.Self, d) != nil })
-	system := slices.ContainsFunc(stays, func(d storage.Damage) bool { return d.HasSystem })
+	onlyCopy := slices.ContainsFunc(stays, func(d integrity.Damage) bool { return mayCutOut(st, h.Self, d) != nil })
+	system := slices.ContainsFunc(stays, func(d integrity.Damage) bool { return d.HasSystem })
 	switch {
 	case onlyCopy || system && !Replaceable(st, h.Self):
 		return "Restore a backup into a new cluster, or stop the node and give up only the damaged writes with: " + h.Dir.repairCommand(true)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/disk/tablespace"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 )
 
 const (
@@ -150,7 +150,7 @@ func moveStore(fs disk.FS, from, to string) error {
 	var paths []string
 	snapshots, _ := fs.List(filepath.Join(from, "snapshots")) // there may be none
 	for _, name := range snapshots {
-		if strings.HasPrefix(name, storage.SalvagePrefix) {
+		if strings.HasPrefix(name, integrity.SalvagePrefix) {
 			paths = append(paths, filepath.Join(from, "snapshots", name))
 		}
 	}

@@ -24,6 +24,8 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -109,7 +111,7 @@ func (h *Handover) handOver(ctx context.Context, s asideStore) error {
 		names, err = h.Dir.record.fs.List(path)
 		return t.skipUnreadable(err)
 	})
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, storage.SalvagePrefix) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, integrity.SalvagePrefix) })
 	for _, name := range append(names, storeFolder) {
 		if err == nil {
 			err = t.sendStore(ctx, filepath.Join(path, name))
@@ -138,7 +140,7 @@ type transfer struct {
 // skipUnreadable takes an error of the damaged store. It returns those that the machine causes, and that are worth waiting
 // for. Others only make the handover incomplete, because the node must become a replica in any case.
 func (t *transfer) skipUnreadable(err error) error {
-	passing := []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, os.ErrPermission, storeapi.ErrDiskFull, storage.ErrLocked}
+	passing := []error{syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, os.ErrPermission, storeapi.ErrDiskFull, core.ErrLocked}
 	if err == nil || slices.ContainsFunc(passing, func(kind error) bool { return errors.Is(err, kind) }) {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -135,7 +136,7 @@ func (h *Healer) step(ctx context.Context, run *background.Run) error {
 }
 
 // examine returns the damage of the suspected files, and reports what is new.
-func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
+func (h *Healer) examine(ctx context.Context) ([]integrity.Damage, error) {
 	damage, err := h.Store.Integrity.Examine(ctx)
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (h *Healer) examine(ctx context.Context) ([]storage.Damage, error) {
 	return damage, nil
 }
 
-func (h *Healer) setUnhealed(damage []storage.Damage, why, fix string) {
+func (h *Healer) setUnhealed(damage []integrity.Damage, why, fix string) {
 	var u unhealed
 	for _, d := range damage {
 		u = unhealed{files: append(u.files, d.File), why: why, fix: fix, unreadable: u.unreadable || isUnreadable(d)}
@@ -163,7 +164,7 @@ func (h *Healer) setUnhealed(damage []storage.Damage, why, fix string) {
 }
 
 // heal deals with each damaged file, and returns why some stay in place.
-func (h *Healer) heal(ctx context.Context, damage []storage.Damage) error {
+func (h *Healer) heal(ctx context.Context, damage []integrity.Damage) error {
 	stays, err := damage, errors.New("disk_failure_policy is stop") // the store stops by itself when it needs the file
 	if h.Dir.Heals() {
 		stays, err = h.cutOut(ctx, damage)
@@ -182,9 +183,9 @@ func (h *Healer) heal(ctx context.Context, damage []storage.Damage) error {
 }
 
 // cutOut removes the damaged rows that other replicas have, and returns the remaining damage.
-func (h *Healer) cutOut(ctx context.Context, damage []storage.Damage) (stays []storage.Damage, err error) {
+func (h *Healer) cutOut(ctx context.Context, damage []integrity.Damage) (stays []integrity.Damage, err error) {
 	st := h.State()
-	cut, stays, err := h.Store.Integrity.Separable(damage, func(d storage.Damage) bool {
+	cut, stays, err := h.Store.Integrity.Separable(damage, func(d integrity.Damage) bool {
 		return d.HasSystem || mayCutOut(st, h.Self, d) != nil
 	})
 	if err != nil || len(cut) == 0 {
@@ -205,7 +206,7 @@ func (h *Healer) cutOut(ctx context.Context, damage []storage.Damage) (stays []s
 }
 
 // escalate restarts or stops the node for damage that can't be cut out, or returns why it does neither.
-func (h *Healer) escalate(ctx context.Context, damage []storage.Damage) (why error) {
+func (h *Healer) escalate(ctx context.Context, damage []integrity.Damage) (why error) {
 	st := h.State()
 	refuseReplacement := sync.OnceValue(func() error {
 		if err := mayReplace(st, h.Self, h.faultOf); err != nil {
@@ -236,7 +237,7 @@ func (h *Healer) faultOf(id vnodes.HostID) string {
 	return ""
 }
 
-func corrupt(d storage.Damage) error {
+func corrupt(d integrity.Damage) error {
 	return fmt.Errorf("%w: %s: %w", storeapi.ErrCorrupt, d.File, d.Why)
 }
 

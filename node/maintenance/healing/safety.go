@@ -8,7 +8,8 @@ import (
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 )
 
 // These functions decide what a node may give up. They are pure.
@@ -18,7 +19,7 @@ var errNotYet = errors.New("waiting")
 
 // IsOnlyCopy reports whether a node is the only replica of a part of a span. Indexes and memory tables don't count,
 // because they need no file.
-func IsOnlyCopy(st *metalog.State, self vnodes.HostID, s storage.Span) bool {
+func IsOnlyCopy(st *metalog.State, self vnodes.HostID, s lostspan.Span) bool {
 	t, ok := st.Catalog.TableByStorage(s.Storage)
 	if !ok || t.Options.Memory || st.Catalog.IsDerived(s.Storage) {
 		return false
@@ -34,7 +35,7 @@ func isAlone(self vnodes.HostID, r *vnodes.Replicas) bool {
 }
 
 // mayCutOut returns why the damaged rows of a file must stay in place.
-func mayCutOut(st *metalog.State, self vnodes.HostID, d storage.Damage) error {
+func mayCutOut(st *metalog.State, self vnodes.HostID, d integrity.Damage) error {
 	for _, s := range d.Missing {
 		if IsOnlyCopy(st, self, s) {
 			t, _ := st.Catalog.TableByStorage(s.Storage)

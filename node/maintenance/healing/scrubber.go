@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -87,7 +87,7 @@ func (s *scrubber) pass(ctx context.Context, p scrubProgress) error {
 	}
 	done, _ := slices.BinarySearch(files, p.Next)
 	for batch := range slices.Chunk(files[done:], scrubBatch) {
-		_, err := s.Store.Integrity.ScrubFiles(ctx, batch, func(so *storage.Scrubbed, bytes int) error {
+		_, err := s.Store.Integrity.ScrubFiles(ctx, batch, func(so *integrity.Scrubbed, bytes int) error {
 			s.verified.Add(float64(bytes))
 			background.Progress(ctx, int64(done+so.Done), int64(len(files)), "files")
 			return s.Pace(ctx, bytes)

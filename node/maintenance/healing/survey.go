@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/integrity"
 )
 
 // Before a node gives up its store, the other replicas must show that they can supply it.
@@ -78,7 +78,7 @@ func (h *Healer) verify(ctx context.Context, run *background.Run) error {
 		return nil
 	}
 	begun := time.Now()
-	found, err := h.Store.Integrity.Scrub(ctx, func(so *storage.Scrubbed, _ int) error {
+	found, err := h.Store.Integrity.Scrub(ctx, func(so *integrity.Scrubbed, _ int) error {
 		background.Progress(ctx, int64(so.Done), int64(so.Files), "files")
 		return nil
 	})
@@ -89,7 +89,7 @@ func (h *Healer) verify(ctx context.Context, run *background.Run) error {
 }
 
 // isUnreadable is false of damage that costs no data, such as that of a Bloom filter.
-func isUnreadable(d storage.Damage) bool { return d.System || len(d.Spans) > 0 }
+func isUnreadable(d integrity.Damage) bool { return d.System || len(d.Spans) > 0 }
 
 // Damage answers another node's survey. It says why this node may not be able to supply all that it has acknowledged, or
 // returns "". It does not block.

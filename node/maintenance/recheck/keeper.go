@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -91,8 +92,8 @@ type Keeper struct {
 // task is the work on one table.
 type task struct {
 	id        row.StorageID
-	of        row.StorageID      // the table that it is derived from, or id
-	suspended storage.Suspension // 0 for a validation
+	of        row.StorageID       // the table that it is derived from, or id
+	suspended lostspan.Suspension // 0 for a validation
 
 	// These belong to the goroutine that works.
 	settled bool
@@ -185,9 +186,9 @@ func (k *Keeper) add(ids []row.StorageID) {
 	for _, id := range ids {
 		w := &task{id: id, of: id}
 		if base := c.DerivedFrom(id); base != nil {
-			w.of, w.suspended = base.Storage, storage.AllReads
+			w.of, w.suspended = base.Storage, lostspan.AllReads
 		} else if t, ok := c.TableByStorage(id); ok && sequence.IsHome(t) {
-			w.suspended = storage.ReadsByKey // a damaged replica has to fetch the rows before it can join a quorum
+			w.suspended = lostspan.ReadsByKey // a damaged replica has to fetch the rows before it can join a quorum
 		}
 		k.mu.tasks[id] = w
 	}
@@ -198,9 +199,9 @@ func (k *Keeper) add(ids []row.StorageID) {
 
 // suspend tells the store of all tasks but one. REQUIRES: k.changing.
 func (k *Keeper) suspend(except *task) {
-	tables, most := map[row.StorageID]storage.Suspension{}, storage.AllReads
+	tables, most := map[row.StorageID]lostspan.Suspension{}, lostspan.AllReads
 	if k.Removing() {
-		most = storage.QueryReads
+		most = lostspan.QueryReads
 	}
 	k.mu.Lock()
 	for id, w := range k.mu.tasks {
@@ -322,7 +323,7 @@ func (k *Keeper) page(ctx context.Context, t *schema.Table, w *task) (done bool,
 	if err := beforePage.Hit(); err != nil {
 		return false, err
 	}
-	isOwn := func(s storage.Span) bool { return s.Storage == w.id || s.Storage == w.of }
+	isOwn := func(s lostspan.Span) bool { return s.Storage == w.id || s.Storage == w.of }
 	if slices.ContainsFunc(k.Store.Integrity.Loss().Spans, isOwn) {
 		return false, errors.New("its damaged ranges are not served yet")
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 )
 
-// This file decides on the rows that damaged replicas withhold (vnodes/storage/doubts.go). Below the purge horizon, all
+// This file decides on the rows that damaged replicas withhold (vnodes/storage/integrity/doubts.go). Below the purge horizon, all
 // replicas had the same cells. So one replica on which a row is not doubtful settles it: either that replica has
 // supplied the cells, or they were deleted. A row that is doubtful everywhere is restored, because it may be the last
 // copy. antientropy/purge/model_damage_test.go explores these rules.

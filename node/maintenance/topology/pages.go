@@ -91,7 +91,7 @@ func (tm *Manager) ApplyLocally(ms []row.Mutation) error { return tm.Store.Apply
 
 // applyHealed is ApplyLocally for the rows of a damaged range.
 func applyHealed(store *storage.Engine, ms []row.Mutation) error {
-	return storage.ReserveOf(store).ApplyHealed(splitRows(ms))
+	return store.Reserve().ApplyHealed(splitRows(ms))
 }
 
 func splitRows(ms []row.Mutation) []row.Mutation {

@@ -8,6 +8,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -18,11 +19,11 @@ func TestARebuildWritesOnlyWhatTheNodeLacks(t *testing.T) {
 		rows := []row.Entry{{Fragment: b.Append(nil)}}
 		return row.Mutation{Storage: 1, Token: vnodes.PartitionToken([]byte(key)), Key: []byte(key), Rows: rows}
 	}
-	store, err := storage.Open(storage.Options{FS: disk.Memory(), Dir: "store"})
+	store, err := storage.Open(core.Options{FS: disk.Memory(), Dir: "store"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = errors.Join(store.SetTables(map[row.StorageID]storage.TableKind{1: storage.OnDisk}, 1),
+	err = errors.Join(store.SetTables(map[row.StorageID]core.TableKind{1: core.OnDisk}, 1),
 		store.ApplyParts([]row.Mutation{write("same", 1), write("newer", 1), write("deleted", 1)}))
 	deleted := write("deleted", 1)
 	deleted.Header = (&row.Header{Deletion: 2}).Append(nil)

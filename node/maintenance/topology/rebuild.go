@@ -16,7 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/lostspan"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -32,8 +32,8 @@ type Rebuilder struct {
 	waitsFor  atomic.Pointer[string] // why Rebuild's last attempt failed; nil if it did not
 
 	// These belong to the goroutine of Rebuild. A new loss voids the progress, because it may have cut fetched rows out.
-	loss     *storage.Loss
-	progress map[storage.Span]*regained
+	loss     *lostspan.Loss
+	progress map[lostspan.Span]*regained
 }
 
 // suppliers are the replicas that have sent all their rows of a range.
@@ -57,7 +57,7 @@ type rangeFetcher interface {
 
 // HasLost reports whether a read covers damaged rows that were cut out and are not rebuilt yet.
 func (rb *Rebuilder) HasLost(spec *storeapi.ReadSpec) bool {
-	return slices.ContainsFunc(rb.Store.Integrity.Loss().Spans, func(s storage.Span) bool { return s.Meets(spec) })
+	return slices.ContainsFunc(rb.Store.Integrity.Loss().Spans, func(s lostspan.Span) bool { return s.Meets(spec) })
 }
 
 // Incomplete reports whether this node lacks rows of a table. Such a table is neither compared nor streamed.
@@ -126,7 +126,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 		return err
 	}
 	if rb.loss != loss {
-		rb.loss, rb.progress = loss, map[storage.Span]*regained{}
+		rb.loss, rb.progress = loss, map[lostspan.Span]*regained{}
 	}
 	for i, s := range loss.Spans {
 		background.Progress(ctx, int64(i), int64(len(loss.Spans)), "ranges")
@@ -148,7 +148,7 @@ func (rb *Rebuilder) rebuildAll(ctx context.Context) error {
 }
 
 // serveAgain ends the loss of a span whose rows are back. Whoever sees its log line can read them.
-func (rb *Rebuilder) serveAgain(loss *storage.Loss, s storage.Span) error {
+func (rb *Rebuilder) serveAgain(loss *lostspan.Loss, s lostspan.Span) error {
 	if err := rb.Store.Integrity.Regained(loss, s); err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (rb *Rebuilder) serveAgain(loss *storage.Loss, s storage.Span) error {
 
 // ownParts returns the table of a span, and the parts of the span of which this node is a replica. The span of an index or
 // of a dropped table has none.
-func (rb *Rebuilder) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.RangeReplicas) {
+func (rb *Rebuilder) ownParts(s lostspan.Span) (t *schema.Table, parts []vnodes.RangeReplicas) {
 	view := rb.Cluster.View()
 	t, ok := view.Catalog.TableByStorage(s.Storage)
 	if !ok || t.Options.Memory {
@@ -178,11 +178,11 @@ func (rb *Rebuilder) ownParts(s storage.Span) (t *schema.Table, parts []vnodes.R
 	return t, parts
 }
 
-// salvager implements storage.Salvager.
+// salvager implements integrity.Salvager.
 type salvager struct{ *Rebuilder }
 
 // Wanted includes the ranges of earlier rings until the cleanup, which may have to hand their rows over.
-func (s salvager) Wanted(lost storage.Span) (ranges []vnodes.Range) {
+func (s salvager) Wanted(lost lostspan.Span) (ranges []vnodes.Range) {
 	t, parts := s.ownParts(lost)
 	if t != nil && !s.ranges.CleanedUp(s.Cluster.View().Ring.Epoch()) {
 		return []vnodes.Range{lost.Range()}
@@ -202,12 +202,12 @@ func (s salvager) MayBePurged(id row.StorageID, token vnodes.Token) int64 {
 func (s salvager) Restore(ms []row.Mutation) error { return applyHealed(s.Store, ms) }
 
 // Regain fetches a span from every other replica, because any of them may be the only other member of a write's quorum.
-func (rb *Rebuilder) Regain(ctx context.Context, s storage.Span) error {
-	return rb.regain(ctx, s, []storage.Span{s}, &regained{})
+func (rb *Rebuilder) Regain(ctx context.Context, s lostspan.Span) error {
+	return rb.regain(ctx, s, []lostspan.Span{s}, &regained{})
 }
 
 // regain continues Regain after earlier attempts. Ranges without missing tokens are whole after the salvage.
-func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, missing []storage.Span, so *regained) (failed error) {
+func (rb *Rebuilder) regain(ctx context.Context, s lostspan.Span, missing []lostspan.Span, so *regained) (failed error) {
 	before := rb.Cluster.View()
 	t, parts := rb.ownParts(s)
 	if t == nil {
@@ -218,7 +218,7 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, missing []stora
 		so.layout, so.from, so.done = layout, map[vnodes.Range]suppliers{}, map[vnodes.Range]bool{}
 	}
 	for _, part := range parts {
-		isMissing := func(m storage.Span) bool { return m.Storage == s.Storage && len(m.Within(part.Range)) > 0 }
+		isMissing := func(m lostspan.Span) bool { return m.Storage == s.Storage && len(m.Within(part.Range)) > 0 }
 		if so.done[part.Range] || !slices.ContainsFunc(missing, isMissing) {
 			continue
 		}
@@ -243,7 +243,7 @@ func (rb *Rebuilder) regain(ctx context.Context, s storage.Span, missing []stora
 
 // regainPart fetches a range of a lost span, and decides on its withheld rows. whole is that of fetchFromAll.
 func (rb *Rebuilder) regainPart(
-	ctx context.Context, t *schema.Table, s storage.Span, part vnodes.RangeReplicas, whole suppliers,
+	ctx context.Context, t *schema.Table, s lostspan.Span, part vnodes.RangeReplicas, whole suppliers,
 ) error {
 	if len(whole) == 0 {
 		if err := rb.redoCommits(ctx, t, part.Range, part.Replicas); err != nil {
@@ -287,7 +287,7 @@ func (rb *Rebuilder) redoCommits(
 	ctx context.Context, t *schema.Table, span vnodes.Range, owners *vnodes.Replicas,
 ) error {
 	replicas := owners.Datacenters().Counted(owners.Old)
-	for _, part := range (storage.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
+	for _, part := range (lostspan.Span{First: vnodes.MinToken, Last: vnodes.MaxToken}).Within(span) {
 		has, err := rb.Replica.Acceptor.HasRounds(t.Storage, part)
 		if err != nil {
 			return err

@@ -14,7 +14,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/metrics"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
-	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/transfer"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -172,7 +172,7 @@ func (s *sstableStreamer) streamFrom(ctx context.Context, ring uint64, job *stre
 // fetchSSTable fetches the next SSTable and adds it to the ingest. It retries if the file is lost or damaged, and
 // requests a smaller file after a timeout.
 func (s *sstableStreamer) fetchSSTable(
-	ctx context.Context, job *streamJob, r *stream.FileRequest, f *stream.File, in *storage.Ingest,
+	ctx context.Context, job *streamJob, r *stream.FileRequest, f *stream.File, in *transfer.Ingest,
 ) error {
 	for tries := job.tries; ; tries-- {
 		if view := s.Cluster.View(); view.Ring.Epoch() != r.Ring {

@@ -26,6 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // oneReplica is an exec.Cluster of one replica on memory files.
@@ -70,10 +71,10 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 	if err != nil {
 		return target, "", err
 	}
-	tables := map[row.StorageID]storage.TableKind{}
+	tables := map[row.StorageID]core.TableKind{}
 	for _, k := range next.Keyspaces {
 		for t := range k.Tables.All() {
-			tables[t.Storage] = storage.OnDisk
+			tables[t.Storage] = core.OnDisk
 		}
 	}
 	n.catalog.Store(next)
@@ -83,7 +84,7 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 // realServer is the door over the real engine.
 func realServer(t *testing.T) *Server {
 	t.Helper()
-	store, err := storage.Open(storage.Options{FS: disk.Crashable(), Dir: "d", Logger: slog.New(slog.DiscardHandler),
+	store, err := storage.Open(core.Options{FS: disk.Crashable(), Dir: "d", Logger: slog.New(slog.DiscardHandler),
 		Fatal: func(err error) { t.Errorf("storage stopped: %v", err) }})
 	if err != nil {
 		t.Fatal(err)

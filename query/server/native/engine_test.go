@@ -28,6 +28,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 
@@ -47,11 +48,11 @@ type oneReplica struct {
 }
 
 func newOneReplica(t testing.TB, address string) *oneReplica {
-	o := storage.Options{FS: disk.Crashable(), Dir: "d"}
+	o := core.Options{FS: disk.Crashable(), Dir: "d"}
 	if _, bench := t.(*testing.B); bench {
 		o.FS, o.Dir = disk.Real(), t.TempDir() // a memory file's sync copies the file
 	}
-	store, err := storage.Open(storage.Options{
+	store, err := storage.Open(core.Options{
 		FS: o.FS, Dir: o.Dir, Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 		Fatal: func(err error) { t.Errorf("storage stopped: %v", err) },
 	})
@@ -111,10 +112,10 @@ func (n *oneReplica) ChangeSchema(_ context.Context, ch *schema.Change) (schema.
 	if err != nil {
 		return target, "", err
 	}
-	tables := map[row.StorageID]storage.TableKind{}
+	tables := map[row.StorageID]core.TableKind{}
 	for _, k := range next.Keyspaces {
 		for t := range k.Tables.All() {
-			tables[t.Storage] = storage.OnDisk
+			tables[t.Storage] = core.OnDisk
 		}
 	}
 	if err := n.store.SetTables(tables, next.Highest); err != nil {

@@ -204,10 +204,10 @@ func (s *Shortcut) Reset() {
 //	query/sql/syntax         TestTheLastPieceIsCutAsOthersAre                a script without semicolons
 //	vnodes/row               TestShortLengthsAreReadAsLongOnes               lengths of one byte
 //	vnodes/series            TestHeadFindsSeriesInAnyOrder                   the series that came next before
-//	vnodes/storage           TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
-//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              pages of samples, for PromQL
+//	vnodes/storage/core      TestDirectReadsEqualPebbles                     PointGet without Pebble's Get
+//	vnodes/storage/seriesread TestSeriesTableEqualsOrdinaryTable             pages of samples, for PromQL
 //	vnodes/storage           TestEngineAgainstTwin                           a merge of one fragment
-//	vnodes/storage           TestSeriesTableEqualsOrdinaryTable              rows that are packed without a sort
+//	vnodes/storage/seriesread TestSeriesTableEqualsOrdinaryTable             rows that are packed without a sort
 //	vnodes/types             TestSmallNumbersAgreeWithBigOnes                varints and decimals of 64 bits
 //	vnodes/types             TestTextsInKeysAreReadInPlaceAsByCopy           texts without escapes in keys
 //	vnodes/types/jsontree    TestStringsWithoutEscapesAreReadAsOthersAre     JSON strings without escapes

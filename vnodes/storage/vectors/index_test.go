@@ -24,6 +24,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/vectors"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -60,7 +61,7 @@ func withVectors(t *testing.T, fs disk.FS, exactRows int64, test func(*vectorTab
 
 func (v *vectorTable) createIndex() {
 	index := storeapi.Index{ID: vectorIndexID, Table: testTable, Column: 1, Vector: &v.options}
-	check(v.t, v.e.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, vectorIndexID, index))
+	check(v.t, v.e.SetTables(map[row.StorageID]core.TableKind{testTable: core.OnDisk}, vectorIndexID, index))
 }
 
 // settle lets the builder finish, which rests while there are requests.
@@ -241,7 +242,7 @@ func TestVectorIndexFollowsChanges(t *testing.T) {
 			v.t.Errorf("after a sweep, %d vectors have %d keys", len(v.vectors), keys)
 		}
 
-		check(v.t, v.e.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, vectorIndexID))
+		check(v.t, v.e.SetTables(map[row.StorageID]core.TableKind{testTable: core.OnDisk}, vectorIndexID))
 		v.settle()
 		if v.vectors = nil; v.wantEntries("dropped") != 0 || v.e.Vectors.ListBytes() != 0 {
 			v.t.Error("a dropped index is left on disk or in memory")

@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
@@ -20,11 +21,11 @@ var everything = vnodes.Range{Start: vnodes.MinToken, End: vnodes.MaxToken}
 // openTest opens an engine with one table. A fatal error fails the test.
 func openTest(tb testing.TB, fs disk.FS) *storage.Engine {
 	tb.Helper()
-	o := storage.Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { tb.Errorf("fatal: %v", err) }}
+	o := core.Options{FS: fs, Dir: "data", CacheBytes: 8 << 20, Fatal: func(err error) { tb.Errorf("fatal: %v", err) }}
 	o.Machine.Cores = 2 // More cores would change the memtables and the disk's reserve.
 	e, err := storage.Open(o)
 	check(tb, err)
-	check(tb, e.SetTables(map[row.StorageID]storage.TableKind{testTable: storage.OnDisk}, 10))
+	check(tb, e.SetTables(map[row.StorageID]core.TableKind{testTable: core.OnDisk}, 10))
 	return e
 }
 

@@ -132,7 +132,7 @@ func writeFlipRows(t *testing.T, n *localcluster.Node, writes []int, every int) 
 }
 
 // flipStore is a stopped node with one replica of everything: rows in three generations of sstables, and some in the log, followed by others that are not
-// looked at. (Of the last group commit in a log nothing can tell that it was synced: vnodes/storage/logtail.go.)
+// looked at. (Of the last group commit in a log nothing can tell that it was synced: vnodes/storage/core/syncer.go.)
 func flipStore(t *testing.T) (c *localcluster.Cluster, want []string) {
 	t.Helper()
 	c = e2e.StartCluster(t, 1)

@@ -13,6 +13,7 @@ import (
 	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 )
 
 // TestPastRoundsAreForgotten: what three nodes keep of conditional writes is gone from all their disks after paxos_purge_grace_period, and conditions hold as before.
@@ -58,7 +59,7 @@ func TestPastRoundsAreForgotten(t *testing.T) {
 // kept counts the partitions named lease-… whose rounds a node that doesn't run has on disk.
 func kept(t *testing.T, n *localcluster.Node) int {
 	t.Helper()
-	store, err := storage.Open(storage.Options{Dir: filepath.Join(n.Dir, "data", "store"), Fatal: func(err error) { t.Error(err) }})
+	store, err := storage.Open(core.Options{Dir: filepath.Join(n.Dir, "data", "store"), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}

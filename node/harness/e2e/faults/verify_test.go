@@ -16,17 +16,18 @@ import (
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/storage"
+	"github.com/nodedb/nodedb/vnodes/storage/core"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
 // changeCell gives one cell in a stopped node's files another value, and keeps its timestamp. The storage engine writes
 // the files, so their checksums are valid.
 func changeCell(t *testing.T, data string, table *schema.Table, key []byte, column string, value []byte) {
-	e, err := storage.Open(storage.Options{Dir: filepath.Join(data, "store"), Fatal: func(err error) { t.Error(err) }})
+	e, err := storage.Open(core.Options{Dir: filepath.Join(data, "store"), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = e.SetTables(map[row.StorageID]storage.TableKind{table.Storage: storage.OnDisk, table.Log.Storage: storage.OnDisk}, table.Log.Storage)
+	err = e.SetTables(map[row.StorageID]core.TableKind{table.Storage: core.OnDisk, table.Log.Storage: core.OnDisk}, table.Log.Storage)
 	page, errRead := e.Read(t.Context(), &storeapi.ReadSpec{Storage: table.Storage, Token: vnodes.PartitionToken(key), Key: key}, nil)
 	partitions, _, errPage := row.PageMutations(table.Storage, page)
 	if err := errors.Join(err, errRead, errPage); err != nil || len(partitions) != 1 {

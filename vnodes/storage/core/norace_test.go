@@ -1,0 +1,5 @@
+//go:build !race && !invariants
+
+package core_test
+
+const checkedBuild = false

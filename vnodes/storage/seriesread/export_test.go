@@ -1,0 +1,5 @@
+package seriesread
+
+// This file shows the tests, which need a whole engine and so lie outside the package, what they look into.
+
+var OnlyValue = onlyValue
