@@ -45,10 +45,10 @@ func Open(o core.Options) (*Engine, error) { return open(o, nil) }
 // open is Open, also for the steps of a rescue.
 func open(o core.Options, r *integrity.Rescuer) (*Engine, error) {
 	s := core.New(&o)
-	e := &Engine{Store: s, Sweeper: purging.Sweeper{Store: s}, Transfers: transfer.Transfers{Store: s}, Reader: seriesread.Reader{Store: s}}
+	e := &Engine{Store: s}
+	e.Sweeper.Store, e.Transfers.Store, e.Reader.Store, e.Tablespaces.Store = s, s, s, s
 	e.Indexes.Init(s)
 	e.Integrity.Init(s, &o, openForSalvage)
-	e.Tablespaces.Store = s
 	e.Blobs.Init(s, &o)
 	e.Compression.Init(s, &e.Blobs)
 	e.Dropper.Init(s)
@@ -78,7 +78,8 @@ func (e *Engine) configure(p *pebble.Options) {
 	p.Experimental.SpanPolicyFunc = func(start []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 		tables := e.Tables.Load()
 		values, end := e.Blobs.BlobSpan(tables, start, e.Tablespaces.Span(start, e.Compression.Span(tables, start)))
-		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, e.Integrity.Span(start, end), nil
+		end = e.Integrity.Span(start, end)
+		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true, ValueStoragePolicy: values}, end, nil
 	}
 }
 

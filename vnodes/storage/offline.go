@@ -53,7 +53,9 @@ func openToScrub(o core.Options, r *integrity.Rescuer) (*Engine, error) {
 
 // openReadable takes the unreadable entries out of a store that no node uses, and opens it for reads. It calls found
 // before it changes a file.
-func openReadable(ctx context.Context, o core.Options, needed integrity.EntryFilter, found func([]integrity.Damage) error) (*Engine, error) {
+func openReadable(
+	ctx context.Context, o core.Options, needed integrity.EntryFilter, found func([]integrity.Damage) error,
+) (*Engine, error) {
 	e, err := OpenToScrub(o)
 	if err != nil {
 		return nil, err

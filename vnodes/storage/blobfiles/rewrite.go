@@ -32,7 +32,7 @@ const (
 	urgencyLook = 5 * time.Second
 )
 
-// blobRewriter is the part that bounds the garbage and the depth of ordinary tables' blob files. It compacts one piece
+// blobRewriter bounds the garbage and the depth of ordinary tables' blob files. It compacts one piece
 // of a table at a time, and has that compaction copy the live rows to new blob files, in key order.
 //
 // A blob file is deleted when all pieces that share it are rewritten. Each rewrite leaves more garbage to its

@@ -51,7 +51,7 @@ type largeWrites struct {
 	text    []byte // their first bytes, about a block in all
 }
 
-// blobSelection is the part that selects the ordinary tables whose large rows go to blob files. It is not stored: a
+// blobSelection selects the ordinary tables whose large rows go to blob files. It is not stored: a
 // table that is not selected keeps the references that it has.
 type blobSelection struct {
 	*core.Store

@@ -63,7 +63,8 @@ func (c *Compression) Span(s *core.TableSet, start []byte) (end []byte) {
 	c.writing.Store(direct.Job(), c.blobs.KeysCodec(s, keys.TableOfBound(start)))
 	if id == 0 {
 		// System entries have files of their own: damage to rows can be repaired, to votes not.
-		end = core.SystemBounds[1+slices.IndexFunc(core.SystemBounds[1:], func(bound []byte) bool { return bytes.Compare(bound, start) > 0 })]
+		ends := core.SystemBounds[1:]
+		end = ends[slices.IndexFunc(ends, func(bound []byte) bool { return bytes.Compare(bound, start) > 0 })]
 	} else if next, _ := slices.BinarySearch(s.Coded, id); next < len(s.Coded) {
 		end, _ = keys.TableSpan(s.Coded[next])
 	}

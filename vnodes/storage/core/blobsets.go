@@ -39,7 +39,7 @@ const (
 // A round has one goroutine for each rowsPerReader rows, up to maxCollapseReaders, so that disk reads overlap.
 var rowsPerReader = sizes.Vary("core.rowsPerReader", 64, 1)
 
-// blobSets is the part that stores large rows as Sets, because Pebble moves no merge operand to a blob file. A write
+// blobSets stores large rows as Sets, because Pebble moves no merge operand to a blob file. A write
 // becomes a Set if its key holds nothing. Any other large write to a selected table is collapsed in the background.
 // Neither changes a key's content, so both may be skipped.
 type blobSets struct {

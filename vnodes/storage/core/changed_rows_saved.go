@@ -80,9 +80,7 @@ func (s *seals) start() {
 
 func (s *seals) maxBytes() int { return int(min(maxSealBytes, s.MemTableSize/4)) }
 
-func (s *seals) wake() {
-	background.Signal(s.look)
-}
+func (s *seals) wake() { background.Signal(s.look) }
 
 // logOf returns a table's sealed log, or nil.
 func (s *seals) logOf(id row.StorageID) *changed.Log {
@@ -314,22 +312,14 @@ func (s *seals) load(o *Options, kept bool) (err error) {
 	if s.keeper, err = keeperNow(s.FS.FS, s.Dir); err != nil {
 		return err
 	}
-	void := s.DB.NewBatch()
-	err = s.ScanSpace(keys.SpaceEngine, sealPrefix, "", func(name string, value []byte) bool {
-		if c, id := changed.Decode(value), name[len(sealPrefix):]; kept && c != nil && len(id) == keys.StorageBytes {
-			s.add(row.StorageID(binary.BigEndian.Uint32([]byte(id))), c)
-		} else {
-			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
+	err = s.loadSaved(sealPrefix, func(id row.StorageID, value []byte) bool {
+		if c := changed.Decode(value); kept && c != nil {
+			s.add(id, c)
 		}
-		return true
+		return s.logs[id] != nil
 	})
-	if err == nil && !void.Empty() {
-		err = s.DB.Apply(void, pebble.Sync)
-		s.syncLog()
-		err = s.Verdict(err)
-	}
 	if err == nil && len(s.logs) > 0 {
 		s.recordKeeper()
 	}
-	return errors.Join(err, void.Close())
+	return err
 }

@@ -26,7 +26,7 @@ const (
 	smallCollapsers = 8
 )
 
-// collapser is the part that collapses hot rows, behind the writes.
+// collapser collapses hot rows, behind the writes.
 type collapser struct {
 	*storeState
 	small, large chan hotKey

@@ -78,7 +78,7 @@ func (e *storeState) reportNoSpace(err error) {
 // noSpaceReport is how often the log repeats that the store waits for space.
 const noSpaceReport = 30 * time.Second
 
-// Reserve admits writes to the disks of an Engine.
+// Reserve admits writes to the disks of a Store.
 type Reserve struct{ e *Store }
 
 // Reserve returns what admits writes to the disks.

@@ -79,11 +79,11 @@ type TablespaceHooks interface {
 	RanOut()
 }
 
-// partState holds what one part keeps for a table or an index. The core doesn't look into it.
-type partState struct{ value atomic.Value }
+// PartState holds what one part keeps for a table or an index. The core doesn't look into it.
+type PartState struct{ value atomic.Value }
 
 // StateIn returns a part's state, which begins as the zero value.
-func StateIn[T any](s *partState) *T {
+func StateIn[T any](s *PartState) *T {
 	if s.value.Load() == nil {
 		s.value.CompareAndSwap(nil, new(T))
 	}

@@ -36,7 +36,7 @@ type IndexState struct {
 	Gone     atomic.Bool   // the index was dropped: its entries may be, too
 	Progress atomic.Uint64 // how many tokens its build has passed
 	since    time.Time     // when this process heard of it
-	Sweeper  partState
+	Sweeper  PartState
 }
 
 // AppendTerm appends the prefix that all entries of a value share.

@@ -25,7 +25,8 @@ func (m *Matcher) Between(b *storeapi.Between) {
 		m.End = keys.AppendPrefixEnd(nil, m.Index.AppendTerm(nil, b.High))
 	}
 	for _, part := range b.Parts {
-		m.parts = append(m.parts, termSpan{m.Index.AppendTerm(nil, part.Low), keys.AppendPrefixEnd(nil, m.Index.AppendTerm(nil, part.High))})
+		m.parts = append(m.parts, termSpan{m.Index.AppendTerm(nil, part.Low),
+			keys.AppendPrefixEnd(nil, m.Index.AppendTerm(nil, part.High))})
 	}
 }
 

@@ -87,7 +87,7 @@ type Options struct {
 	DiskFloor uint64
 }
 
-// New returns a store that is not open yet, and completes its options. Set its hooks, and call open and start.
+// New returns a store that is not open yet, and completes its options. Set its Hooks, and call Open and Start.
 func New(o *Options) *Store {
 	*o = o.WithDefaults()
 	jobs := o.Jobs.Child()
@@ -114,7 +114,7 @@ func New(o *Options) *Store {
 	e.collapser.init(shared)
 	e.ramp = memTableRamp{storeState: shared, rotated: make(chan struct{}, 1)}
 	e.Vectors = vectors.New(vectors.Options{
-		Store: vectorStore{partStore{e}}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
+		Store: vectorStore{pieceStore{e}}, Logger: o.Logger, CacheBytes: o.shares.VectorCache,
 		PageRows: BuildRows, MaxStale: MaxStaleEntries, RetryAfter: BuildRetry,
 	})
 	e.Seals.init(shared)

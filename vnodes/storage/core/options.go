@@ -160,7 +160,8 @@ func (e *Store) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 		p.Levels[i].BlockSize = BlockBytes
 		p.Levels[i].IndexBlockSize = IndexBlockBytes
 	}
-	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, lostspan.NewContentsCollector, direct.MarkHeaders(keys.EndsWithHeaderMarker))
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors,
+		lostspan.NewContentsCollector, direct.MarkHeaders(keys.EndsWithHeaderMarker))
 	p.Levels[LastLevel].FilterPolicy = bloom.FilterPolicy(BloomBits)
 	e.Hooks.Configure(p)
 	p.TargetFileSizes[0], p.TargetFileSizes[1] = flushFileBytes/shrink, BaseFileBytes/shrink

@@ -3,6 +3,8 @@ package core
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/nodedb/nodedb/vnodes/base/background"
 )
 
 // Pebble takes writes at full speed until it has too many memtables to flush (StopWritesMemTables), or L0 is too deep (l0StopWrites), and then none at all until a flush or compaction
@@ -32,12 +34,7 @@ type pace struct {
 }
 
 // Changed is called when memtables or L0 have changed. It must not block.
-func (p *pace) Changed() {
-	select {
-	case p.look <- struct{}{}:
-	default: // a look is due already
-	}
-}
+func (p *pace) Changed() { background.Signal(p.look) }
 
 // paceOf is the rate for so much that waits to be flushed, if memtables have memTableBytes, and compacted. It falls with the square of what is left until writes stop: the last step, however long it
 // takes, begins slowly.

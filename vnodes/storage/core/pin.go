@@ -81,7 +81,7 @@ func (e *Store) NewPin(ids []row.StorageID) storeapi.Pin {
 	return p
 }
 
-// Read is Engine.Read at the pin, without materialized views and vector searches. Once it has returned, Engine.Changed
+// Read is Store.Read at the pin, without materialized views and vector searches. Once it has returned, Store.Changed
 // reports the writes that it saw. With LocalOptions.Unsynced, that holds only after Await.
 func (p *pin) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	t, ok := p.tables[spec.Storage]
@@ -92,7 +92,7 @@ func (p *pin) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]
 	return p.e.ifWhole(p.loss, spec, page, err)
 }
 
-// Version returns a version for Engine.Changed, which then reports at least what has changed since the pin.
+// Version returns a version for Store.Changed, which then reports at least what has changed since the pin.
 func (p *pin) Version(id row.StorageID) uint64 { return p.tables[id].version }
 
 // Freeze returns the present state, which the caller must close.

@@ -1,9 +1,11 @@
 package core
 
+import "github.com/nodedb/nodedb/vnodes/base/background"
+
 // rampMemTables is how many memtables may wait for a flush beside the one that is written to.
 const rampMemTables = 3
 
-// memTableRamp is the part that flushes Pebble's first, small memtables early.
+// memTableRamp flushes Pebble's first, small memtables early.
 type memTableRamp struct {
 	*storeState
 	rotated chan struct{} // there is a new memtable, capacity 1
@@ -37,8 +39,5 @@ func (r *memTableRamp) run() {
 // logCreated is told of each new log, so of each new memtable. It must not block.
 func (r *memTableRamp) logCreated() {
 	r.Pace.Changed()
-	select {
-	case r.rotated <- struct{}{}:
-	default: // run has yet to look
-	}
+	background.Signal(r.rotated)
 }

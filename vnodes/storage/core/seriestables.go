@@ -29,7 +29,7 @@ type seriesTables struct {
 
 func (st *seriesTables) init(e *Store, headBytes int64) {
 	st.storeState, st.seals = &e.storeState, &e.Seals
-	st.Init(seriesstore.Options{Store: seriesHost{partStore{e}}, Jobs: e.Jobs, Logger: e.Logger, Closing: &e.Closing, HeadBytes: headBytes})
+	st.Init(seriesstore.Options{Store: seriesHost{pieceStore{e}}, Jobs: e.Jobs, Logger: e.Logger, Closing: &e.Closing, HeadBytes: headBytes})
 }
 
 // load finds the series tables, and reads their logs into their heads. A scrub leaves the logs alone: they may be
@@ -116,7 +116,7 @@ func (t *Table) appendHeaderPrefix(dst []byte, token vnodes.Token, key []byte) [
 }
 
 // seriesHost implements seriesstore.Store.
-type seriesHost struct{ partStore }
+type seriesHost struct{ pieceStore }
 
 func (s seriesHost) Verdict(err error) error     { return s.e.Verdict(err) }
 func (s seriesHost) AdmitSpace() error           { return s.e.Space.Admit() }

@@ -72,7 +72,7 @@ func (s *Snapshot) take(pin func() *seriesstore.Snapshot) {
 	e.snapshots.Unlock()
 }
 
-// Read is Engine.Read at the snapshot.
+// Read is Store.Read at the snapshot.
 func (s *Snapshot) Read(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if s.snap == nil {
 		return nil, storeapi.ErrClosed

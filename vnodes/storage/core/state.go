@@ -44,7 +44,7 @@ type storeState struct {
 	Failed  atomic.Pointer[error] // why nothing goes on; set once
 	Closing atomic.Bool
 	Active  atomic.Int64  // callers inside, plus writes not done yet, plus one for the engine itself
-	drained chan struct{} // closed when active reaches 0
+	drained chan struct{} // closed when Active reaches 0
 
 	Tables       atomic.Pointer[TableSet]
 	Stripes      stripes.Locks
@@ -118,18 +118,18 @@ func (e *storeState) BlobPath(number uint64) string {
 	return e.FS.PathJoin(e.Dir, storefile.BlobName(number))
 }
 
-// partStore has what the Store interfaces of the parts in other packages have in common.
-type partStore struct{ e *Store }
+// pieceStore has what the Store interfaces of seriesstore and vectors have in common.
+type pieceStore struct{ e *Store }
 
-func (s partStore) Enter() error                         { return s.e.Enter() }
-func (s partStore) Leave()                               { s.e.Leave() }
-func (s partStore) Closing() bool                        { return s.e.Closing.Load() }
-func (s partStore) UnlessEnding(err error) error         { return s.e.UnlessEnding(err) }
-func (s partStore) ReadError(op string, err error) error { return s.e.ReadError(op, err) }
-func (s partStore) DB() *pebble.DB                       { return s.e.DB }
-func (s partStore) Rewrite(b *pebble.Batch) error        { return s.e.Rewrite(b) }
+func (s pieceStore) Enter() error                         { return s.e.Enter() }
+func (s pieceStore) Leave()                               { s.e.Leave() }
+func (s pieceStore) Closing() bool                        { return s.e.Closing.Load() }
+func (s pieceStore) UnlessEnding(err error) error         { return s.e.UnlessEnding(err) }
+func (s pieceStore) ReadError(op string, err error) error { return s.e.ReadError(op, err) }
+func (s pieceStore) DB() *pebble.DB                       { return s.e.DB }
+func (s pieceStore) Rewrite(b *pebble.Batch) error        { return s.e.Rewrite(b) }
 
-// Enter keeps the engine open until leave. It gives why it can't.
+// Enter keeps the engine open until Leave. It gives why it can't.
 func (e *storeState) Enter() error {
 	if f := e.Failed.Load(); f != nil {
 		return *f
@@ -143,7 +143,7 @@ func (e *storeState) Enter() error {
 	return nil
 }
 
-// Hold is enter for the engine's own work, which is done while the engine closes, too; false: there is none any more.
+// Hold is Enter for the engine's own work, which is done while the engine closes, too; false: there is none any more.
 func (e *storeState) Hold() bool {
 	for {
 		n := e.Active.Load()
@@ -156,7 +156,7 @@ func (e *storeState) Hold() bool {
 	}
 }
 
-// Leave ends what enter began.
+// Leave ends what Enter began.
 func (e *storeState) Leave() {
 	if e.Active.Add(-1) == 0 {
 		close(e.drained)

@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// Statistics is the part of the engine that saves the tables' zones (package zones), and reports on dead data.
+// Statistics saves the tables' zones (package zones), and reports on dead data.
 type Statistics struct {
 	*storeState
 	seals  *seals

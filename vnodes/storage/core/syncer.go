@@ -10,7 +10,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storage/witness"
 )
 
-// syncer is the part that makes writes durable, in commit order, and wakes the reads that wait for them.
+// syncer makes writes durable, in commit order, and wakes the reads that wait for them.
 type syncer struct {
 	*storeState
 	rows *rowCache // follows the durable writes; nil: none

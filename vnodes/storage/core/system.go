@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/nodedb/nodedb/vnodes/base/limits"
+	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/keys"
 	"github.com/nodedb/nodedb/vnodes/storage/lend"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -267,4 +268,21 @@ func (e *storeState) PutSystemUnsynced(pairs []storeapi.Pair) error {
 		return err
 	}
 	return b.Close()
+}
+
+// loadSaved passes the entries with a prefix and a storage id to take, and deletes those that it declines.
+func (e *storeState) loadSaved(prefix string, take func(id row.StorageID, value []byte) bool) error {
+	void := e.DB.NewBatch()
+	err := e.ScanSpace(keys.SpaceEngine, prefix, "", func(name string, value []byte) bool {
+		if id := name[len(prefix):]; len(id) != keys.StorageBytes || !take(keys.TableOf([]byte(id)), value) {
+			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
+		}
+		return true
+	})
+	if err == nil && !void.Empty() {
+		err = e.DB.Apply(void, pebble.Sync)
+		e.syncLog()
+		err = e.Verdict(err)
+	}
+	return errors.Join(err, void.Close())
 }

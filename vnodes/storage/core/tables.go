@@ -60,11 +60,11 @@ type Table struct {
 	Zones     zones.Map
 	zoneEntry zoneEntry
 	rowSize   rowSize
-	Blobs     partState
+	Blobs     PartState
 
 	unflushed unflushed
 
-	replacing atomic.Pointer[[]vnodes.Range] // see BeginReplacing; changed under the lock of Engine.seals
+	replacing atomic.Pointer[[]vnodes.Range] // see BeginReplacing; changed under the lock of Store.Seals
 
 	// HasHeaders says that some partition may have a header, so that reads look for it; without, a read deep inside a
 	// partition is one seek. It is set before the first header is visible and read after an iterator is made.
@@ -331,7 +331,8 @@ func (e *Store) DeleteStored(id row.StorageID) error {
 	_ = b.Delete(seriesstore.DefinitionKey(id), nil)
 	_ = b.Delete(zonesKey(id), nil)
 	_ = b.Delete(WalkKey(id), nil)
-	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)), keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id+1)), nil)
+	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id)),
+		keys.AppendSystem(nil, keys.SpaceEngine, rowSizeName(id+1)), nil)
 	_ = b.DeleteRange(keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id, "")), keys.AppendSystem(nil, keys.SpaceSystem, storeapi.TableEntry(id+1, "")), nil)
 	if err := e.Rewrite(b); err != nil {
 		return fmt.Errorf("storage: drop the data of storage id %d: %w", id, err)

@@ -19,7 +19,7 @@ import (
 )
 
 // vectorStore implements vectors.Store.
-type vectorStore struct{ partStore }
+type vectorStore struct{ pieceStore }
 
 func (s vectorStore) Indexes() (all []*vectors.Index) {
 	indexes := s.e.Tables.Load().Indexes

@@ -53,21 +53,12 @@ func (st *Statistics) load(o *Options, kept bool) error {
 	if o.Scrubbing || o.Still {
 		return nil
 	}
-	void := st.DB.NewBatch()
-	err := st.ScanSpace(keys.SpaceEngine, zonesPrefix, "", func(name string, value []byte) bool {
-		if s, id := zones.Decode(value), name[len(zonesPrefix):]; kept && s != nil && len(id) == keys.StorageBytes {
-			st.loaded[keys.TableOf([]byte(id))] = s
-		} else {
-			_ = void.Delete(keys.AppendSystem(nil, keys.SpaceEngine, name), nil) // batches that are not indexed take anything
+	return st.loadSaved(zonesPrefix, func(id row.StorageID, value []byte) bool {
+		if s := zones.Decode(value); kept && s != nil {
+			st.loaded[id] = s
 		}
-		return true
+		return st.loaded[id] != nil
 	})
-	if err == nil && !void.Empty() {
-		err = st.DB.Apply(void, pebble.Sync)
-		st.syncLog()
-		err = st.Verdict(err)
-	}
-	return errors.Join(err, void.Close())
 }
 
 // restore gives a new table its zones. REQUIRES: Store.mu.

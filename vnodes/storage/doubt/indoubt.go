@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -170,12 +171,7 @@ func (d *Tracker) Await(ctx context.Context) error {
 }
 
 // ask wakes settleDoubts.
-func (d *Tracker) ask() {
-	select {
-	case d.Wake <- struct{}{}:
-	default: // somebody asked already, and is not served yet
-	}
-}
+func (d *Tracker) ask() { background.Signal(d.Wake) }
 
 func (d *Tracker) Take() (waiting []chan struct{}) {
 	d.mu.Lock()

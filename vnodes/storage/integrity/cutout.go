@@ -84,7 +84,8 @@ func (in *Integrity) Separable(damage []Damage, mustStay func(Damage) bool) (cut
 			split, failed := in.splitBy(possibleCuts([]Damage{d}))
 			err = errors.Join(err, failed)
 			own, _ := storefile.Number(d.File) // two virtual SSTables may share a file
-			if !mustStay(d) && !slices.ContainsFunc(append(storefile.NumbersOf(split), own), func(n uint64) bool { return isAmong(n, stays) }) {
+			isStaying := func(n uint64) bool { return isAmong(n, stays) }
+			if !mustStay(d) && !slices.ContainsFunc(append(storefile.NumbersOf(split), own), isStaying) {
 				return false
 			}
 			stays = append(stays, d)

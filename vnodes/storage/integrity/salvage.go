@@ -227,7 +227,8 @@ func (s *salvage) release(ctx context.Context, span lostspan.Span, next *row.Mut
 	}
 	cuts := []pebble.KeyRange{{Start: span.Keys().Start, End: keys.AppendPrefix(nil, span.Storage, next.Token, next.Key)}}
 	if isSeries {
-		cuts, err = s.from.Series.Bounds(span.Storage, lostspan.Span{Storage: span.Storage, First: span.First, Last: next.Token - 1}.Range())
+		span.Last = next.Token - 1
+		cuts, err = s.from.Series.Bounds(span.Storage, span.Range())
 	}
 	s.unreleased = (1 - len(cuts)) * s.in.releaseBytes // each excise costs a sync
 	err = errors.Join(err, s.in.Sync())

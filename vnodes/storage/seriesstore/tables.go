@@ -88,9 +88,7 @@ func (st *Tables) All() map[row.StorageID]*Table { return *st.stores.Load() }
 func (st *Tables) Has(id row.StorageID) bool { return st.All()[id] != nil }
 
 // Wake makes the packer look at all tables.
-func (st *Tables) Wake() {
-	background.Signal(st.look)
-}
+func (st *Tables) Wake() { background.Signal(st.look) }
 
 // Init precedes all other calls.
 func (st *Tables) Init(o Options) {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nodedb/nodedb/vnodes/base/background"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
@@ -90,12 +91,7 @@ func (s *Guard) RanOut() {
 	}
 }
 
-func (s *Guard) Kick() {
-	select {
-	case s.Look <- struct{}{}:
-	default: // a look is due already
-	}
-}
+func (s *Guard) Kick() { background.Signal(s.Look) }
 
 // NewGuard returns the guard of a further disk, which its owner has to check now and then.
 func NewGuard(fs disk.FS, dir string, floor uint64) *Guard {

@@ -28,7 +28,7 @@ const (
 	moveRate = 64 << 20
 )
 
-// Tablespaces is the part of the engine that moves files to their tablespaces, and watches the free space there.
+// Tablespaces moves files to their tablespaces, and watches the free space there.
 type Tablespaces struct {
 	*core.Store
 	Placement placement

@@ -93,7 +93,8 @@ func sortedFileOptions(codec *block.CompressionProfile) sstable.WriterOptions {
 		BlockPropertyCollectors: []func() sstable.BlockPropertyCollector{direct.MarkHeaders(keys.EndsWithHeaderMarker)},
 
 		Comparer: keys.Comparer, MergerName: keys.MergerName, TableFormat: core.FormatMajorVersion.MaxTableFormat(), Compression: codec,
-		BlockSize: core.BlockBytes, IndexBlockSize: core.IndexBlockBytes, FilterPolicy: bloom.FilterPolicy(core.BloomBits), DisableValueBlocks: true,
+		BlockSize: core.BlockBytes, IndexBlockSize: core.IndexBlockBytes,
+		FilterPolicy: bloom.FilterPolicy(core.BloomBits), DisableValueBlocks: true,
 	}
 }
 
