@@ -20,7 +20,7 @@ import (
 	. "github.com/nodedb/nodedb/vnodes/storage/storetest"
 )
 
-// halfExpiring is a kilobyteRow. Every other one expires at second 100.
+// halfExpiring is a KilobyteRow. Every other one expires at second 100.
 func halfExpiring(i int) row.Mutation {
 	m := KilobyteRow(i)
 	cell, _ := row.View(m.Rows[0].Fragment).Find(1)

@@ -125,7 +125,7 @@ func (bs *Blobs) emptySome(ctx context.Context, id row.StorageID, sparse map[uin
 }
 
 // emptyInReserve is emptySome on a full disk. The rows may take half of what is free beyond the space that a compaction
-// needs to begin, because that compaction may copy them again. REQUIRES: compactor.turn.
+// needs to begin, because that compaction may copy them again. REQUIRES: Compactor.Turn.
 func (bs *Blobs) emptyInReserve(ctx context.Context, id row.StorageID, sparse map[uint64]int64) error {
 	before := bs.Space.FreeNow()
 	room := (int64(before) - int64(bs.Space.Floor/8*space.EighthsToCompact)) / 2

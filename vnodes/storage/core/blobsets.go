@@ -49,7 +49,7 @@ type blobSets struct {
 	claims   stripes.Claims
 
 	filters  atomic.Pointer[keyFilters] // nil: none
-	rewrites atomic.Uint64              // stripes.Locks.rewrites, as a writer has last seen it
+	rewrites atomic.Uint64              // stripes.Locks.Rewrites, as a writer has last seen it
 	stale    chan struct{}              // wakes loadFilters, capacity 1
 
 	mu      sync.Mutex
@@ -60,7 +60,7 @@ type blobSets struct {
 	Fresh, Collapsed, Skipped atomic.Uint64 // writes
 }
 
-// keyFilters is valid while stripes.Locks.rewrites, which each ingestion raises, stays the same.
+// keyFilters is valid while stripes.Locks.Rewrites, which each ingestion raises, stays the same.
 type keyFilters struct {
 	*direct.Filters
 	rewrites uint64

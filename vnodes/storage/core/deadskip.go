@@ -330,7 +330,7 @@ func (v *deadView) end(cur *pebbleCursor, live int, couldSkip bool) {
 	}
 }
 
-// doubt.Tracker reports whether a partition may have a write that is not durable.
+// inDoubt reports whether a partition may have a write that is not durable.
 func (v *deadView) inDoubt(token vnodes.Token) bool {
 	return v.core.Doubt.Has(doubt.SlotOf(v.id, token))
 }

@@ -109,7 +109,7 @@ func (x *Index) appendEntry(dst, value, prefix, clustering []byte) []byte {
 	return append(append(dst, prefix[keys.StorageBytes:]...), clustering...)
 }
 
-// AddEntries adds the entries of what is in the batch.
+// addEntries adds the entries of what is in the batch.
 func (w *write) addEntries(tables *TableSet, ms []row.Mutation) {
 	var key []byte
 	var all *[]*Index  // of the last mutation's table

@@ -75,7 +75,7 @@ func (m *Matcher) lost() bool {
 	return m != nil && m.walks && (m.Index.Gone.Load() || m.sieve != nil && m.sieve.index.Gone.Load())
 }
 
-// doubt.Tracker reports whether what was read may be lost. Entries stay when their rows change, so it is in the partitions that they led to; without entries it may be anywhere.
+// inDoubt reports whether what was read may be lost. Entries stay when their rows change, so it is in the partitions that they led to; without entries it may be anywhere.
 func (m *Matcher) inDoubt(d *doubt.Tracker) bool {
 	return m == nil || !m.walks || slices.ContainsFunc(m.slots, d.Has)
 }

@@ -134,7 +134,7 @@ func (c *storeState) MemTableBytes() int64 { return c.MemTableSize }
 // leastFileBytes bounds how far tests shrink files and levels. With a target of some dozen bytes, compactions stall.
 const leastFileBytes = 4 << 10
 
-// pebbleOptions configures Pebble; PERFORMANCE.md has the measurements behind it.
+// pebbleOptions configures Pebble.
 func (e *Store) pebbleOptions(o *Options, fs vfs.FS) *pebble.Options {
 	shrink := min(max(o.Shrink, 1), min(BaseFileBytes, baseLevelBytes)/leastFileBytes)
 	p := &pebble.Options{

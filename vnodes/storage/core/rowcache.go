@@ -130,7 +130,7 @@ func (l *rowLook) load() {
 	l.era, l.loaded = l.slot.Era.Load(), true
 }
 
-// AtRest reports whether nothing of the slot was in doubt.
+// atRest reports whether nothing of the slot was in doubt.
 func (l *rowLook) atRest() bool { return l.word&doubt.Mask == 0 }
 
 // look begins a look; false: the cache has nothing to do with such a read.

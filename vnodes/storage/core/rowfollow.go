@@ -20,7 +20,7 @@ import (
 //   - What is put was read while nothing of its slot was in doubt, and is refused if a write of the slot has begun since (keep). So each write either was read or comes
 //     later, and finds the entry.
 //   - A write is followed when it is durable, before it leaves doubt and before it is acknowledged. A read that saw it in a memtable meanwhile waits for that
-//     (doubt.Tracker.await). So while a write is in doubt the cache gives the row without it, and nobody has seen it with it.
+//     (doubt.Tracker.Await). So while a write is in doubt the cache gives the row without it, and nobody has seen it with it.
 //   - All rows of a write show it at once: an entry has the ticket of the write that changed it, and is given only when that write is followed whole.
 //   - What merging one row can't express ends the slot's entries before it is visible: a header (the partition's deletion, range tombstones, statics), and what
 //     rewrites ranges. An entry whose page has a header is forgotten when its row is written.

@@ -30,7 +30,7 @@ const (
 //  2. A reader takes its Moment before it opens its cursor or snapshot, and looks for runs afterwards.
 //  3. New runs are cut by all changes that their reader may have missed, or are discarded if the log lacks any.
 //
-// So a run describes its span in every state from change Run.since up to the present.
+// So a run describes its span in every state from change Run.Since up to the present.
 type Runs struct {
 	used     atomic.Uint64 // the engine's number of reads when a run was last looked for
 	maxBytes atomic.Int64  // of each list

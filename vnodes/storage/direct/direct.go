@@ -22,7 +22,7 @@ import (
 
 const (
 	// indexShare is the part that block indexes and filters may take of what memtables leave of the block cache: half.
-	// Memtables leave at least half (storage's cacheroom.go).
+	// Memtables leave at least half (../core/cacheroom.go).
 	indexShare = 2
 	// upperShare is the part of that which the last level leaves to new files above it, which far more reads pass.
 	upperShare = 8

@@ -11,9 +11,9 @@ import (
 // merged with: a row that was there is gone, or older than it was. That takes a flush shorter than the time for which a thread stands still, so it is rare, and short;
 // but a read that has seen a row must not see less of it later, and what such a read gave would stay in the row cache.
 //
-// So each flush is counted when it begins. An entry in the log that is written after that is published behind all writes of the flush (doubt.Tracker.published). A read is taken
+// So each flush is counted when it begins. An entry in the log that is written after that is published behind all writes of the flush (Tracker.Published). A read is taken
 // as it is if every flush was published when it began, as nearly all are, or if nothing that it reads was being written meanwhile: else it waits for such an entry, and
-// reads again. Whatever changes content under a key therefore counts itself in the words of doubt.Tracker, before it gives a batch to Pebble and until Pebble has returned.
+// reads again. Whatever changes content under a key therefore counts itself in the words of Tracker, before it gives a batch to Pebble and until Pebble has returned.
 
 // FlushBegins counts a flush. Its memtables are full, and no write goes into them any more. Pebble's lock is held.
 func (d *Tracker) FlushBegins() {

@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// rowReadingIndex is plainIndex, kept as a sorted index is.
+// rowReadingIndex is PlainIndex, kept as a sorted index is.
 var rowReadingIndex = storeapi.Index{ID: 22, Table: TestTable, Term: PlainIndex.Term, ReadsRows: true,
 	Touches: func(fragment row.View) bool {
 		_, has := fragment.Find(PlainIndex.Column)

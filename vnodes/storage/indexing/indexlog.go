@@ -46,7 +46,7 @@ type indexEpoch struct {
 	changes int // that have probably left stale entries
 }
 
-// changeKind says what a record is. A row's record has the row's origin (index.origin) as its key, and the affected
+// changeKind says what a record is. A row's record has the row's origin (Index.Origin) as its key, and the affected
 // indexes as its value.
 type changeKind byte
 

@@ -27,7 +27,7 @@ var plainView = storeapi.Index{ID: 21, Table: TestTable, Place: func(key, cluste
 	return row.Position{Token: 1, Key: cell.Value, Clustering: slices.Concat(key, clustering)}, ok && cell.LiveAt(now)
 }}
 
-// withValue asks plainIndex or plainView for the rows of a value.
+// withValue asks PlainIndex or plainView for the rows of a value.
 func withValue(x storeapi.Index, value string) *storeapi.ReadSpec {
 	if x.Place != nil {
 		return &storeapi.ReadSpec{Storage: x.ID, Token: 1, Key: []byte(value), Among: []vnodes.Range{Everything}}

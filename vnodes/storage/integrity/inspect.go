@@ -152,7 +152,7 @@ func (in *inspection) newest(isWanted func(witness.Subject) bool) (number uint64
 	return number
 }
 
-// CheckFormat comes first, because the other checks may misread the directory of a newer release.
+// checkFormat comes first, because the other checks may misread the directory of a newer release.
 func (in *inspection) checkFormat() error {
 	s, version := witness.Format, 0
 	text, err := in.read(storefile.FormatFile)

@@ -69,7 +69,7 @@ func idFilesOf(levels [][]pebble.SSTableInfo) (files []idFile) {
 	return files
 }
 
-// BytesOf adds up the files that overlap the span.
+// bytesOf adds up the files that overlap the span.
 func (s droppedSpan) bytesOf(files []idFile) (bytes int64) {
 	for _, f := range files {
 		if f.first <= s.last && f.last >= s.first {

@@ -22,7 +22,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// liveCells is what clients see of rows at testNow.
+// liveCells is what clients see of rows at TestNow.
 func liveCells(rows []ReadRow, dropped []row.ColumnID) (cells []string) {
 	for _, r := range rows {
 		v := row.View(r.Row)

@@ -70,7 +70,7 @@ func (c *clipper) TakeList(ranges []row.RangeDeletion, span storeapi.Slice) {
 	}
 }
 
-// TakeTree is takeList for a cached header.
+// TakeTree is TakeList for a cached header.
 func (c *clipper) TakeTree(tree *Tree, span storeapi.Slice, cost *Cost) {
 	w := rangeWalk{over: span, inner: span, reverse: c.reverse, skip: c.takeAll}
 	w.visit = func(l *Leaf) { c.TakeList(l.Decode(cost), span) }

@@ -23,7 +23,7 @@ import (
 //  2. The full chunks of a series don't overlap, and each lies in one window. Nor do its long chunks overlap, and each
 //     lies in one period. The rows of one window are not in both kinds. Small chunks may overlap anything.
 //  3. Whoever changes the log, the heads or chunks holds mu until the change is visible. A reader holds mu shared while
-//     it takes its views of the heads and of Pebble, so it sees one moment, and no flush hides a chunk (../published.go).
+//     it takes its views of the heads and of Pebble, so it sees one moment, and no flush hides a chunk (../doubt/published.go).
 //  4. Only the holder of turn changes chunks. Its batches are not synced: Pebble's log keeps their order, so a crash
 //     that takes back a chunk also takes back the deletion of its entries.
 //

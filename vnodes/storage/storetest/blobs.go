@@ -79,7 +79,7 @@ func KilobyteRow(i int) row.Mutation {
 	return m
 }
 
-// laterCell adds a small cell to a kilobyteRow.
+// laterCell adds a small cell to a KilobyteRow.
 func laterCell(i int) row.Mutation {
 	var b row.Builder
 	b.Add(row.Cell{Column: 2, Timestamp: 2, Value: []byte("later")})

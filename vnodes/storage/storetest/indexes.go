@@ -13,7 +13,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/storeapi"
 )
 
-// lengthIndex and valueIndex are indexes of the test table: one whose terms stand for several values, one whose terms are long.
+// LengthIndex and ValueIndex are indexes of the test table: one whose terms stand for several values, one whose terms are long.
 var (
 	ValueIndex = storeapi.Index{ID: 20, Table: TestTable, Column: 1, Term: func(dst, value []byte) []byte {
 		return append(append(dst, value...), bytes.Repeat([]byte{0}, 2*storeapi.MaxTermBytes)...)

@@ -31,7 +31,7 @@ func DeletedPartition(t *testing.T, rows int) *storage.Engine {
 	return e
 }
 
-// PastExpiry purges what expiredTable has.
+// PastExpiry purges what ExpiredTable has.
 var PastExpiry = row.Purge{Horizon: 100e6}
 
 // Spread is a write of row n of a table with ten rows a partition, in the order of their keys.

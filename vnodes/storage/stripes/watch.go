@@ -25,7 +25,7 @@ type Watch struct {
 	keys     *Locks
 	Key      []byte
 	hash     uint64
-	rewrites uint64   // stripes.Locks.rewrites at the start
+	rewrites uint64   // stripes.Locks.Rewrites at the start
 	purged   bool     // is set with all stripes held
 	operands [][]byte // are guarded by the list's lock
 }

@@ -128,7 +128,7 @@ func (p *PreparedRows) addOperand(key, value []byte) error {
 	return p.rows.add(key, value)
 }
 
-// AddEntries adds the entries that a write of some mutations would have.
+// addEntries adds the entries that a write of some mutations would have.
 func (p *PreparedRows) addEntries(ms []row.Mutation) error {
 	if p.indexes == nil {
 		return nil

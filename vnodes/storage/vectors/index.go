@@ -65,7 +65,7 @@ func newGeneration(index row.StorageID, number uint32, model *ivf.Model) *genera
 
 func (s *vectorState) generations() [2]*generation { return [2]*generation{s.current, s.next} }
 
-// The keys of a vector index have the form of other indexes' entries (../index.go), so a list is in the table's order:
+// The keys of a vector index have the form of other indexes' entries (../core/index.go), so a list is in the table's order:
 //
 //	model   | prefix of the term: generation u32 BE               | 1 u8 |                      value: ivf.Model
 //	entry   | prefix of the term: generation u32 BE, list u32 BE  | 2 u8 | origin | hash u64 |  value: | expiry i64 BE | ivf's entry |
