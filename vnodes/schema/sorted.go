@@ -7,7 +7,7 @@ import (
 )
 
 // The entries of a sorted index are in SQL's order of all its terms, and rows with NULLs have one too. Those of any other
-// index have the values of one column. docs/developing/indexes.md has the behaviour, and storage/INDEXES.md the design.
+// index have the values of one column. docs/developing/indexes.md has the behaviour, and storage/indexing/DESIGN.md the design.
 
 // IsSortable reports whether a sorted index can have terms of a type.
 func IsSortable(t *types.Type) bool {

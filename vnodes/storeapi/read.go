@@ -72,7 +72,7 @@ type ReadSpec struct {
 	// a read of one replica.
 	Count bool
 	// Samples, unless it is 0, permits returning only the live data of a series table. A row that has only this column,
-	// of eight bytes, may then come as a sample (storage/seriessamples.go). Such pages can be compared, but not merged.
+	// of eight bytes, may then come as a sample (storage/seriesread/samples.go). Such pages can be compared, but not merged.
 	Samples row.ColumnID
 	// Elements permits large rows to lack the other elements of the collections that it names (row.Narrow). Such pages
 	// can be compared, but not merged.
