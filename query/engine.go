@@ -76,8 +76,6 @@ type Prepared struct {
 	Markers      []ColumnSpec
 	PartitionKey []uint16     // marker indexes that make up the routing key, when all are markers
 	Columns      []ColumnSpec // of the result; nil when there are no rows
-
-	untyped *plan.Plan // see ifUntyped
 }
 
 // BatchKind as numbered in the binary protocol.
@@ -108,6 +106,7 @@ type Engine struct {
 // shared is the part of an engine that does not depend on a transaction's catalog.
 type shared struct {
 	prepared *cache
+	kept     *cache // see kept.go
 	missed   missed
 	secured  bool   // permissions count
 	readOnly string // see Options.ReadOnly
@@ -168,6 +167,7 @@ func NewEngine(c exec.Cluster, o Options) *Engine {
 	e := &Engine{exec: exec.New(c, o.Exec), shared: &shared{prepared: newCache(o.MaxPrepared, o.MaxPreparedCost), secured: o.Exec.Authorizes, audit: o.Audit, activity: o.Activity, traces: o.Traces}}
 	e.readOnly, e.drafts, e.base = o.ReadOnly, draft.NewKeeper(e.exec), e
 	e.drafts.PrepareFiles = o.PrepareFiles
+	e.kept = newCache(maxKept, maxKeptBytes)
 	e.scheduler, e.version, e.states = o.Scheduler, o.Release, o.PagingSecrets
 	if o.SQL != nil {
 		e.sql = distributed.New(e.exec, *o.SQL)
@@ -203,10 +203,14 @@ func (e *Engine) Again(ctx context.Context, language Language, text, keyspace st
 // Query parses, plans and runs one statement.
 func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (*Result, error) {
 	e = e.In(s.Transaction)
+	keyspace := keyspaceOf(s, p.Keyspace)
+	if res, err := e.runByShape(ctx, s, cql, keyspace, p); res != nil || err != nil {
+		return res, err
+	}
 	m := e.meter(ctx)
 	defer m.Reset()
 	task := planningTask(ctx, len(cql) >= longText)
-	planned, err := e.planFor(m, s, cql, keyspaceOf(s, p.Keyspace))
+	planned, err := e.planFor(m, s, cql, keyspace)
 	task.End()
 	ctx = m.Share(ctx)
 	if err != nil {
@@ -215,7 +219,7 @@ func (e *Engine) Query(ctx context.Context, s *Session, cql string, p *Params) (
 		}
 		return nil, err
 	}
-	return e.runForClient(ctx, s, planned, p)
+	return e.runText(ctx, s, planned, p)
 }
 
 func (e *Engine) run(ctx context.Context, s *Session, planned *plan.Plan, p *Params) (*Result, error) {
@@ -312,11 +316,14 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 	if err := ctx.Err(); err != nil {
 		return nil, wire.Errorf(wire.CodeServer, "The request was cancelled or timed out before it completed: %v", err)
 	}
+	if err := s.Login.Check(); err != nil { // plans and their errors reveal the schema
+		return nil, err
+	}
 	m := e.meter(ctx)
 	defer m.Reset()
 	keyspace = keyspaceOf(s, keyspace)
 	given := e.statement(m, s.Settings, clientOf(s), cql, keyspace)
-	planned, err := withFingerprint(planIfLoggedIn(s, &given))
+	planned, err := withFingerprint(given.Plan())
 	if err != nil {
 		return nil, err
 	}
@@ -333,34 +340,7 @@ func (e *Engine) Prepare(ctx context.Context, s *Session, cql, keyspace string) 
 }
 
 func describePrepared(id [16]byte, p *plan.Plan) *Prepared {
-	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns, untyped: ifUntyped(p)}
-}
-
-// Panicked is the error of a started statement whose end panicked.
-type Panicked = exec.Panicked
-
-// Start begins a prepared statement that needs no goroutine to wait for it; it does not block. done is called once with what Execute would give, from any
-// goroutine, maybe before Start returns; p is the engine's until then, and the result is its again when done returns. False: done is not called, ask Execute.
-func (e *Engine) Start(ctx context.Context, s *Session, id [16]byte, p *Params, done func(*Result, error)) bool {
-	if p.Sampled, p.Drawn = e.draw(s, p), true; p.Sampled {
-		return false
-	}
-	planned, err := e.lookup(s, id)
-	if err == nil && e.audited(s) && e.audit.Wants(s, planned) {
-		return false // it is told of when it has ended
-	}
-	if err != nil || len(planned.Timeouts) > 0 {
-		return false
-	}
-	p.Identity, p.Operation, p.FixedColumns = s.Identity, operationOf(planned), s.FixedColumns
-	p.Tally = e.tallyOf(s, planned, false)
-	if answer := done; len(planned.Warnings) > 0 {
-		done = func(res *Result, err error) {
-			dropRepeatedWarnings(res, p, planned)
-			answer(res, err)
-		}
-	}
-	return e.allow(s, planned) == nil && e.exec.Start(e.WithLevelTimeout(ctx, s), planned, p, done)
+	return &Prepared{ID: id, Markers: p.Markers, PartitionKey: p.PartitionKey, Columns: p.Columns}
 }
 
 // Execute runs a prepared statement; an id that the peers don't know either gives an UNPREPARED error. A statement

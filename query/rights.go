@@ -9,10 +9,8 @@ import (
 	"github.com/nodedb/nodedb/query/auth"
 	"github.com/nodedb/nodedb/query/cql/exec"
 	"github.com/nodedb/nodedb/query/cql/plan"
-	"github.com/nodedb/nodedb/query/planner"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
-	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
@@ -113,19 +111,6 @@ func (e *Engine) AllowLoad(s *Session, keyspace, table string, create bool) erro
 		Tables: []*schema.Table{{Keyspace: keyspace, Name: table}},
 	}
 	return e.AllowPlan(s, p)
-}
-
-// planFor plans a statement, unless the session's login has ended: plans and their errors reveal the schema.
-func (e *Engine) planFor(m *budget.Meter, s *Session, text, keyspace string) (*plan.Plan, error) {
-	st := e.statement(m, s.Settings, clientOf(s), text, keyspace)
-	return planIfLoggedIn(s, &st)
-}
-
-func planIfLoggedIn(s *Session, st *planner.Statement) (*plan.Plan, error) {
-	if err := s.Login.Check(); err != nil {
-		return nil, err
-	}
-	return st.Plan()
 }
 
 // allowChunksName keeps a role from giving a table the name of the chunks of a bucket that it may not read and write. A

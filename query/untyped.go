@@ -6,46 +6,63 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-// Typed is a prepared statement whose untyped bind parameters have the types of one request's values.
+// Typed is a statement whose bind parameters all have types.
 type Typed struct {
 	Markers []ColumnSpec
-	// Run is Engine.Execute for the statement.
+	// Run is Engine.Query for the statement. It returns wire.ErrRetyped if a schema change has made the types others.
 	Run func(context.Context, *Params) (*Result, error)
 }
 
-// HasUntyped reports whether the statement leaves the type of a bind parameter open, as SELECT ? does.
-func (p *Prepared) HasUntyped() bool { return p.untyped != nil }
+// JSONValues returns the JSON text of the value for each bind parameter.
+type JSONValues func([]ColumnSpec) ([][]byte, error)
 
-// ifUntyped returns a plan that leaves the type of a bind parameter open, and otherwise nil.
-func ifUntyped(p *plan.Plan) *plan.Plan {
-	if sql.HasUntyped(p) {
-		return p
+// Type plans a statement whose values are JSON, and charges the plan to m. A bind parameter whose type the statement
+// leaves open, as SELECT ? does, gets that of its value, unless values is nil.
+func (e *Engine) Type(ctx context.Context, m *budget.Meter, s *Session, text string, values JSONValues) (Typed, error) {
+	planned, err := e.planForJSON(ctx, m, s, text, values)
+	if err != nil {
+		return Typed{}, err
 	}
-	return nil
+	return Typed{planned.Markers, func(ctx context.Context, p *Params) (*Result, error) {
+		if planned.Catalog != e.exec.Catalog() {
+			m.Reset()
+			current, err := e.planForJSON(ctx, m, s, text, values)
+			if err != nil {
+				return nil, err
+			}
+			if !plan.BindsAlike(planned.Markers, current.Markers) {
+				return nil, wire.ErrRetyped
+			}
+			planned = current
+		}
+		return e.runText(ctx, s, planned, p)
+	}}, nil
 }
 
-// TypeByJSON plans a statement again for the JSON values of its bind parameters. It returns nil if the prepared
-// statement fits them. REQUIRES: prepared.HasUntyped().
-func (e *Engine) TypeByJSON(ctx context.Context, s *Session, prepared *Prepared, values [][]byte) (*Typed, error) {
-	old := prepared.untyped
-	planned, err := sql.PlanForJSON(old, values, func(hints []*types.Type) (*plan.Plan, error) {
-		return e.PlanOnlySQL(ctx, old.Settings, old.Text, old.Session, hints)
-	})
-	if err != nil || planned == nil {
+func (e *Engine) planForJSON(
+	ctx context.Context, m *budget.Meter, s *Session, text string, values JSONValues,
+) (*plan.Plan, error) {
+	m.Watch(ctx)
+	task := planningTask(ctx, len(text) >= longText)
+	defer task.End()
+	untyped, err := e.planFor(m, s, text, s.Keyspace)
+	if err != nil || values == nil || !sql.HasUntyped(untyped) {
+		return untyped, err
+	}
+	texts, err := values(untyped.Markers)
+	if err != nil {
 		return nil, err
 	}
-	sql.InheritWarnings(planned, old)
-	return &Typed{planned.Markers, func(ctx context.Context, p *Params) (*Result, error) {
-		current, err := e.Renew(ctx, planned)
-		if err != nil {
-			return nil, err
-		}
-		if !plan.BindsAlike(planned.Markers, current.Markers) {
-			return nil, wire.ErrRetyped
-		}
-		return e.runForClient(ctx, s, current, p)
-	}}, nil
+	planned, err := sql.PlanForJSON(untyped, texts, func(hints []*types.Type) (*plan.Plan, error) {
+		return e.PlanOnlySQL(ctx, untyped.Settings, untyped.Text, untyped.Session, hints)
+	})
+	if err != nil || planned == nil {
+		return untyped, err
+	}
+	sql.InheritWarnings(planned, untyped)
+	return planned, nil
 }

@@ -56,6 +56,8 @@ type step struct {
 	Serial bool   // a request waits for the answer to the one before
 	Values []int  // a bind parameter is the statement's number, modulo this; 0 or missing: no modulus
 	File   string // the input or output of COPY
+
+	Unprepared bool // CQL is sent as a text each time, with $KEY
 }
 
 // inFlight is the number of requests that are sent together, so that system calls don't hide the node's work.
@@ -243,8 +245,11 @@ func valueOf(t *types.Type, n int) []byte {
 func (w *workbench) sendCQL(c *benchCluster, s step, text string) {
 	const quorum, pageRows = 4, 5000
 	ctx, params := w.b.Context(), wire.Params{Consistency: quorum, PageSize: pageRows}
-	if s.Times == 0 {
-		w.readPages(c.cql.Pages(&wire.Query{CQL: text, Params: params}))
+	if s.Times == 0 || s.Unprepared {
+		for range max(s.Times, 1) {
+			text := strings.ReplaceAll(text, "$KEY", strconv.Itoa(c.next(s, 1)[0]))
+			w.readPages(c.cql.Pages(&wire.Query{CQL: text, Params: params}))
+		}
 		return
 	}
 	prepared, err := c.cql.Prepare(ctx, text)

@@ -77,6 +77,11 @@ type Session struct {
 	beside   *Transaction // that this session's statement belongs to and runs outside of, or nil
 }
 
+// StandsAlone reports whether the session's statements belong to no connection of SQL, and to no transaction.
+func (s *Session) StandsAlone() bool {
+	return s.Settings == nil && cmp.Or(s.Transaction, s.defining, s.beside) == nil
+}
+
 // Run runs a plan that the engine has authorized: in the session's transaction, in a transaction of its own if the
 // plan requires one, or else directly.
 func (s *Session) Run(ctx context.Context, e Engine, planned *plan.Plan, p *exec.Params) (*exec.Result, error) {

@@ -194,6 +194,9 @@ rows:
   - {shortcut: rollups, needs: [series], times: 10, serial: true, cql: "SELECT host, avg(v), max(v) FROM cpu c GROUP BY host"}
   - {shortcut: last-point, needs: [series], times: 10, serial: true, cql: "SELECT DISTINCT ON (host) * FROM cpu c ORDER BY host, at DESC"}
 
+  - {shortcut: kept-plans, needs: [users], times: 1000, unprepared: true, cql: "SELECT name FROM users WHERE id IN (1, 2)"}
+  - {shortcut: shapes, needs: [users], times: 1000, unprepared: true, values: [5000], cql: "SELECT * FROM users WHERE id = $KEY"}
+
   # Writes
   - {shortcut: repeated-inserts, needs: [inbox], cql: "INSERT INTO inbox (p, c, a, b, d, e) VALUES (?, ?, ?, ?, ?, ?)", times: 20, batch: 200, values: [1]}
   - {shortcut: point-batches, needs: [inbox], cql: "INSERT INTO samples (host, at, v) VALUES (?, ?, ?)", times: 10, batch: 500, values: [500]}

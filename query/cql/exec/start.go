@@ -45,16 +45,26 @@ type starts struct{ reads, slices, writes atomic.Int64 }
 // Start begins a plain write, or a read of one row or a small slice, without a goroutine that waits for it. done is called once, with what Run would have given, from whichever
 // goroutine brought the last answer; params are Start's until then, and the result is Start's again when done returns. False: not this plan, or not now, or it is refused: ask Run, done is not called.
 func (x *Executor) Start(ctx context.Context, p *plan.Plan, params *Params, done func(*Result, error)) bool {
-	warns := p.AppendWarnings(nil, plan.WarnAlone) != nil
-	if params.Trace || warns || x.guards.Load().requests || p.Calls || p.Masked != nil ||
+	if params.Trace || x.guards.Load().requests || !MayStart(p) {
+		return false
+	}
+	if w, ok := p.Body.(*plan.Write); ok {
+		return x.startWrite(ctx, p, w, params, done)
+	}
+	return fault.AsyncRead.Take() && x.startRead(ctx, p, p.Body.(*plan.Select), params, done)
+}
+
+// MayStart is false for the plans that Start declines, whatever their parameters.
+func MayStart(p *plan.Plan) bool {
+	if p.AppendWarnings(nil, plan.WarnAlone) != nil || p.Calls || p.Masked != nil ||
 		p.FloatKeys != nil { // findExactFloats may wait for a read
 		return false
 	}
 	switch body := p.Body.(type) {
 	case *plan.Write:
-		return body.Plain() && x.startWrite(ctx, p, body, params, done)
+		return body.Plain()
 	case *plan.Select:
-		return (body.OneRow() || readsLittle(body) && Brief(p)) && fault.AsyncRead.Take() && x.startRead(ctx, p, body, params, done)
+		return body.OneRow() || readsLittle(body) && Brief(p)
 	}
 	return false
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
+	"github.com/nodedb/nodedb/query/dialect"
 	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -78,4 +79,31 @@ func isComputedConstant(e cql.Expr) bool {
 			isComputedConstant(e.Args[0])
 	}
 	return false
+}
+
+// ValuesOf returns the values that constants would have in the places of the plan's bind markers (cql.AppendShape). It
+// returns nil unless the plan reads one row or is a plain write, and each constant means just what its value does.
+func (p *Plan) ValuesOf(constants []cql.Constant) [][]byte {
+	var t *schema.Table
+	if w, ok := p.Body.(*Write); ok && w.Plain() {
+		t = w.Table
+	} else if sel, ok := p.Body.(*Select); ok && sel.OneRow() {
+		t = sel.Table
+	}
+	if t == nil || dialect.SQLConstants.On(t) || len(constants) != len(p.Markers) {
+		return nil
+	}
+	values := make([][]byte, len(constants))
+	for i := range constants {
+		c, want := &constants[i], p.Markers[i].Type
+		if !slices.Contains(accepts[want.Kind], c.Type) || want.HasJSON() || want.IsMicros() || losesDigits(c, want) {
+			return nil
+		}
+		value, err := want.ParseText(c.Text)
+		if err != nil {
+			return nil
+		}
+		values[i] = notNil(value)
+	}
+	return values
 }

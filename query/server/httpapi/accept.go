@@ -37,6 +37,9 @@ var mediaRanges = []struct{ name, mediaType string }{
 // goautoneg.Negotiate, which accepts q=0, and lets the order of the header decide a tie.
 func preferredType(r *http.Request, offersCSV bool) (preferred string) {
 	header := cmp.Or(strings.Join(r.Header.Values("Accept"), ","), "*/*")
+	if header == "*/*" || header == jsonType {
+		return jsonType
+	}
 	qValues := map[string]float64{}
 	for _, clause := range goautoneg.ParseAccept(strings.ToLower(header)) {
 		qValues[clause.Type+"/"+clause.SubType] = clause.Q

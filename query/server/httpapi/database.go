@@ -17,7 +17,6 @@ import (
 	"github.com/nodedb/nodedb/query/sql"
 	"github.com/nodedb/nodedb/query/sql/syntax"
 	"github.com/nodedb/nodedb/query/sqlsession"
-	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/dbname"
 	"github.com/nodedb/nodedb/vnodes/types"
@@ -81,11 +80,7 @@ func (d *databaseRequest) add(m *budget.Meter, text string, params json.RawMessa
 		params = json.RawMessage("[]")
 	}
 	bindTexts := func(parameters []query.ColumnSpec) ([][]byte, error) {
-		values, p := binder{m, textFromJSON}.bind(parameters, params)
-		if p != nil {
-			return nil, wire.Errorf(wire.ErrorCode(p.Code), "%s", p.Detail)
-		}
-		return values, nil
+		return binder{m, textFromJSON}.bindOrFail(parameters, params)
 	}
 	piece, next := syntax.NextPiece(text, 0)
 	if piece.Text == "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/exec"
 	cql "github.com/nodedb/nodedb/query/cql/syntax"
 	"github.com/nodedb/nodedb/query/wire"
+	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -23,8 +24,7 @@ type fake struct {
 	markers map[string][]query.ColumnSpec
 	run     map[string]func(s *query.Session, p *query.Params) (*query.Result, error)
 	batch   func(kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
-	evicted bool // the next Execute finds its statement gone
-	prepare int  // calls
+	prepare int // calls
 }
 
 func (f *fake) RunBuilt(context.Context, *query.Session, cql.Statement, *query.Params) (*query.Result, error) {
@@ -51,19 +51,21 @@ func (f *fake) Prepare(_ context.Context, _ *query.Session, cql, _ string) (*que
 }
 
 func (f *fake) Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error) {
-	f.Lock()
-	gone := f.evicted
-	f.evicted = false
-	f.Unlock()
-	if gone {
-		return nil, wire.Errorf(wire.CodeUnprepared, "gone")
-	}
 	for cql := range f.markers {
 		if md5.Sum([]byte(cql)) == id {
 			return f.Query(ctx, s, cql, p)
 		}
 	}
 	return nil, wire.Errorf(wire.CodeUnprepared, "unknown id")
+}
+
+func (f *fake) Type(ctx context.Context, _ *budget.Meter, s *query.Session, cql string, _ query.JSONValues) (query.Typed, error) {
+	prepared, err := f.Prepare(ctx, s, cql, "")
+	if err != nil {
+		return query.Typed{}, err
+	}
+	run := func(ctx context.Context, p *query.Params) (*query.Result, error) { return f.Query(ctx, s, cql, p) }
+	return query.Typed{Markers: prepared.Markers, Run: run}, nil
 }
 
 func (f *fake) Batch(_ context.Context, _ *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error) {
@@ -118,10 +120,6 @@ func appendValue(dst, v []byte) []byte {
 		return binary.BigEndian.AppendUint32(dst, 0xffffffff)
 	}
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
-}
-
-func (*fake) TypeByJSON(context.Context, *query.Session, *query.Prepared, [][]byte) (*query.Typed, error) {
-	panic("the statements of a fake have types")
 }
 
 func (*fake) Abandon([]byte) {}

@@ -39,9 +39,7 @@ import (
 type Engine interface {
 	Query(ctx context.Context, s *query.Session, cql string, p *query.Params) (*query.Result, error)
 	RunBuilt(ctx context.Context, s *query.Session, st cql.Statement, p *query.Params) (*query.Result, error)
-	Prepare(ctx context.Context, s *query.Session, cql, keyspace string) (*query.Prepared, error)
-	TypeByJSON(ctx context.Context, s *query.Session, prepared *query.Prepared, values [][]byte) (*query.Typed, error)
-	Execute(ctx context.Context, s *query.Session, id [16]byte, p *query.Params) (*query.Result, error)
+	Type(ctx context.Context, m *budget.Meter, s *query.Session, cql string, values query.JSONValues) (query.Typed, error)
 	Batch(ctx context.Context, s *query.Session, kind query.BatchKind, sts []query.BatchStatement, p *query.Params) (*query.Result, error)
 	Again(ctx context.Context, language query.Language, cql, keyspace string) (exec.Again, error)
 	Allow(ctx context.Context, s *query.Session, cql string) error

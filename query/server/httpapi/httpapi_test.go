@@ -206,17 +206,6 @@ func TestWrongValues(t *testing.T) {
 	}
 }
 
-func TestEvictedStatementIsPreparedAgain(t *testing.T) {
-	columns := []query.ColumnSpec{column(t, "v", "int")}
-	f := &fake{evicted: true, markers: map[string][]query.ColumnSpec{"S": columns}}
-	f.run = map[string]func(*query.Session, *query.Params) (*query.Result, error){"S": func(*query.Session, *query.Params) (*query.Result, error) {
-		return result(t, columns, []string{"1"}), nil
-	}}
-	if w := do(newServer(t, f, nil), "POST", "/v1/query", `{"cql":"S","params":[1]}`); w.Code != 200 || f.prepare != 2 {
-		t.Fatalf("%d %s after %d prepares", w.Code, w.Body, f.prepare)
-	}
-}
-
 func TestBadRequests(t *testing.T) {
 	s := newServer(t, &fake{}, func(o *Options) { o.MaxBody = 1000 })
 	for _, c := range []struct {
@@ -361,7 +350,7 @@ func TestStreamGoesOverAllPages(t *testing.T) {
 				t.Fatalf("line %q, want %s", lines.Text(), want)
 			}
 		}
-		if i != 25_000 || !w.Flushed {
+		if severalPages := c.first == 0; i != 25_000 || w.Flushed != severalPages {
 			t.Fatalf("%s: stream ended at %d", c.body, i)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"mime"
 	"net/http"
 	"os"
 	"reflect"
@@ -107,9 +106,8 @@ func (s *Server) tooLarge() *Problem {
 
 // checkContentType refuses a body that says it is no JSON, nor with acceptsText a statement. curl calls its -d a form.
 func checkContentType(r *http.Request, acceptsText bool) *Problem {
-	ct := r.Header.Get("Content-Type")
-	kind, _, err := mime.ParseMediaType(ct)
-	if ct == "" || err == nil && (isJSONType(kind) || kind == urlencodedType || acceptsText && (kind == textType || kind == sqlType)) {
+	ct, kind := r.Header.Get("Content-Type"), contentType(r)
+	if ct == "" || isJSONType(kind) || kind == urlencodedType || acceptsText && (kind == textType || kind == sqlType) {
 		return nil
 	}
 	return problemf(http.StatusUnsupportedMediaType, wire.CodeProtocol, "Content-Type %q is not supported; use %s", ct, jsonType)

@@ -127,7 +127,7 @@ func (r *Route) methods() []string {
 
 // routes returns what the server answers besides Options.Extra, the console, and the protocols of other products.
 func (s *Server) routes() []ownRoute {
-	all := []ownRoute{{queryRoute, s.limited(s.query)}, {batchRoute, s.limited(s.batch)}}
+	all := []ownRoute{{queryRoute, s.limited(compressed(s.query))}, {batchRoute, s.limited(compressed(s.batch))}}
 	addGet := func(path, id, summary string, h http.HandlerFunc, answer any) {
 		route := Route{Method: http.MethodGet, Path: path, ID: id, Summary: summary, Answer: answer}
 		route.polled = !strings.HasPrefix(path, "/v1/")

@@ -24,6 +24,15 @@ type Column struct {
 	SQLType string `json:"sql_type,omitempty" doc:"inside a database: the type of PostgreSQL, which decides the form of the values"`
 }
 
+func (c Column) appendJSON(dst []byte) []byte {
+	dst = types.AppendJSONString(append(dst, `{"name":`...), []byte(c.Name))
+	dst = types.AppendJSONString(append(dst, `,"type":`...), []byte(c.Type))
+	if c.SQLType != "" {
+		dst = types.AppendJSONString(append(dst, `,"sql_type":`...), []byte(c.SQLType))
+	}
+	return append(dst, '}')
+}
+
 // QueryAnswer is what /v1/query and /v1/batch answer. It is written by hand (appendAnswer); this is its form.
 type QueryAnswer struct {
 	Columns   []Column         `json:"columns" nullable:"false" doc:"in the statement's order; empty where there are no rows"`
@@ -156,12 +165,15 @@ func largeTextBytes(t *types.Type, value []byte) int {
 // appendAnswer appends a whole result.
 func appendAnswer(ctx context.Context, m *budget.Meter, format rowFormat, dst []byte, r *query.Result) ([]byte, error) {
 	w := newRowWriter(m, format, r)
-	columns, err := marshal(w.columns)
-	if err != nil {
-		return nil, err
+	dst = append(dst, `{"columns":[`...)
+	for i, c := range w.columns {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = c.appendJSON(dst)
 	}
-	dst = append(append(dst, `{"columns":`...), columns...)
-	dst = append(dst, `,"rows":[`...)
+	dst = append(dst, `],"rows":[`...)
+	var err error
 	rows := r.Rows
 	var work sched.Estimate
 	cost := sched.FormatCost(r.RowCount, len(r.Rows))

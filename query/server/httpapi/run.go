@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -79,49 +78,23 @@ func (s *Server) runQuery(w http.ResponseWriter, r *http.Request, asker *query.S
 	}
 }
 
-// runner gives a function that runs the statement, page after page. A statement with values is prepared, so that they
-// are read as their markers' types.
+// runner gives a function that runs the statement, page after page. Its values are read as their markers' types.
 func (s *Server) runner(r *http.Request, session *query.Session, q *QueryRequest, params *query.Params) (pageRunner, *Problem) {
 	if !given(q.Params) {
 		return func(ctx context.Context, p *query.Params) (*query.Result, error) {
 			return s.opts.Engine.Query(ctx, session, q.CQL, p)
 		}, nil
 	}
-	prepared, err := s.opts.Engine.Prepare(r.Context(), session, q.CQL, q.Keyspace)
+	texts := func(markers []query.ColumnSpec) ([][]byte, error) {
+		return binder{meterOf(r), unconverted}.bindOrFail(markers, q.Params)
+	}
+	typed, err := s.opts.Engine.Type(r.Context(), meterOf(r), session, q.CQL, texts)
 	if err != nil {
 		return nil, problemOf(err)
 	}
-	typed, p := s.typeByJSON(r, session, prepared, q.Params)
-	if p != nil {
-		return nil, p
-	}
-	if typed != nil {
-		params.Values, p = binder{meterOf(r), valueFromJSON}.bind(typed.Markers, q.Params)
-		return typed.Run, p
-	}
-	if params.Values, p = (binder{meterOf(r), valueFromJSON}).bind(prepared.Markers, q.Params); p != nil {
-		return nil, p
-	}
-	return func(ctx context.Context, p *query.Params) (*query.Result, error) {
-		res, err := s.opts.Engine.Execute(ctx, session, prepared.ID, p)
-		if !unprepared(err) {
-			return res, err
-		}
-		again, err := s.opts.Engine.Prepare(ctx, session, q.CQL, q.Keyspace) // it was evicted meanwhile
-		if err != nil {
-			return nil, err
-		}
-		if !plan.BindsAlike(prepared.Markers, again.Markers) {
-			return nil, wire.ErrRetyped
-		}
-		prepared = again
-		return s.opts.Engine.Execute(ctx, session, prepared.ID, p)
-	}, nil
-}
-
-func unprepared(err error) bool {
-	var e *wire.Error
-	return errors.As(err, &e) && e.Code == wire.CodeUnprepared
+	var p *Problem
+	params.Values, p = binder{meterOf(r), valueFromJSON}.bind(typed.Markers, q.Params)
+	return typed.Run, p
 }
 
 // answerResult answers one page as a JSON object.
@@ -257,12 +230,20 @@ func (s *Server) streamPage(
 			buf = buf[:0]
 		}
 	}
+	if len(res.PageState) == 0 { // without a flush, a short stream is one packet, and is not compressed
+		return buf[:0], s.write(w, control, buf)
+	}
 	return buf[:0], s.send(w, control, buf)
 }
 
-func (s *Server) send(w http.ResponseWriter, control *http.ResponseController, b []byte) error {
+func (s *Server) write(w http.ResponseWriter, control *http.ResponseController, b []byte) error {
 	_ = control.SetWriteDeadline(time.Now().Add(s.opts.WriteTimeout)) // a test's recorder has none
-	if _, err := w.Write(b); err != nil {
+	_, err := w.Write(b)
+	return err
+}
+
+func (s *Server) send(w http.ResponseWriter, control *http.ResponseController, b []byte) error {
+	if err := s.write(w, control, b); err != nil {
 		return err
 	}
 	return control.Flush()
@@ -330,7 +311,7 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try, o *outcome) (
 	}
 	session := session(r, q.Keyspace)
 	sts := make([]query.BatchStatement, len(q.Statements))
-	known, m := map[string]*query.Prepared{}, meterOf(r)
+	known, m := map[string][]query.ColumnSpec{}, meterOf(r)
 	for i := range q.Statements {
 		if p := s.batchStatement(r.Context(), m, session, &q.Statements[i], &sts[i], known); p != nil {
 			p.Detail = fmt.Sprintf("statements[%d]: %s", i, p.Detail)
@@ -345,9 +326,9 @@ func (s *Server) runBatch(r *http.Request, q *BatchRequest, a try, o *outcome) (
 	return res, nil
 }
 
-// batchStatement binds a statement's values; statements with one text are prepared once.
+// batchStatement binds a statement's values; statements with one text are planned once.
 func (s *Server) batchStatement(ctx context.Context, m *budget.Meter, session *query.Session, in *BatchStatement, out *query.BatchStatement,
-	known map[string]*query.Prepared) *Problem {
+	known map[string][]query.ColumnSpec) *Problem {
 	out.Query = in.CQL
 	if in.CQL == "" {
 		return invalidf(`"cql" is missing`)
@@ -355,15 +336,17 @@ func (s *Server) batchStatement(ctx context.Context, m *budget.Meter, session *q
 	if !given(in.Params) {
 		return nil
 	}
-	prepared := known[in.CQL]
-	if prepared == nil {
-		var err error
-		if prepared, err = s.opts.Engine.Prepare(ctx, session, in.CQL, session.Keyspace); err != nil {
+	markers, ok := known[in.CQL]
+	if !ok {
+		planning := budget.NewMeter(ctx, nil)
+		defer planning.Reset()
+		typed, err := s.opts.Engine.Type(ctx, planning, session, in.CQL, nil)
+		if err != nil {
 			return problemOf(err)
 		}
-		known[in.CQL] = prepared
+		markers, known[in.CQL] = typed.Markers, typed.Markers
 	}
 	var p *Problem
-	out.Values, p = binder{m, valueFromJSON}.bind(prepared.Markers, in.Params)
+	out.Values, p = binder{m, valueFromJSON}.bind(markers, in.Params)
 	return p
 }

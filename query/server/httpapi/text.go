@@ -59,8 +59,15 @@ func endsInLineComment(text string) bool {
 	return (strings.Contains(text, "--") || strings.Contains(text, "//")) && !isRead(" ") && isRead("\n")
 }
 
-// contentType returns the media type of a request's body, or "".
+// contentType returns the media type of a request's body, or "" if it has none that is valid.
 func contentType(r *http.Request) string {
-	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // checkContentType has refused an invalid one
+	header := r.Header.Get("Content-Type")
+	if header == jsonType || header == urlencodedType {
+		return header
+	}
+	kind, _, err := mime.ParseMediaType(header)
+	if err != nil {
+		return ""
+	}
 	return kind
 }

@@ -2,29 +2,28 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/cql/plan"
+	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
 // given reports whether params has values to bind: an empty array or object, null and nothing have none.
 func given(params json.RawMessage) bool {
-	var b bytes.Buffer
-	if len(params) == 0 || len(params) > 64 { // white space aside, "null" is the longest that has none
-		return len(params) > 0
+	params = bytes.TrimSpace(params)
+	if n := len(params); n >= 2 && (params[0] == '[' && params[n-1] == ']' || params[0] == '{' && params[n-1] == '}') {
+		return len(bytes.TrimSpace(params[1:n-1])) > 0
 	}
-	if json.Compact(&b, params) != nil {
-		return true
-	}
-	return b.String() != "null" && b.String() != "[]" && b.String() != "{}"
+	return len(params) > 0 && string(params) != "null"
 }
 
 // binder converts the params of a request.
@@ -41,24 +40,17 @@ func valueFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte
 	return value, plan.CheckJSONMicros("this parameter", t, item, value)
 }
 
-// typeByJSON gives the bind parameters whose type a statement leaves open the types of their values. It returns nil if
-// the statement can run as it was prepared.
-func (s *Server) typeByJSON(
-	r *http.Request, client *query.Session, prepared *query.Prepared, params json.RawMessage,
-) (*query.Typed, *Problem) {
-	if !prepared.HasUntyped() {
-		return nil, nil
-	}
-	unconverted := func(_ *budget.Meter, _ *types.Type, item json.RawMessage) ([]byte, error) { return item, nil }
-	values, p := binder{meterOf(r), unconverted}.bind(prepared.Markers, params)
+func unconverted(_ *budget.Meter, _ *types.Type, item json.RawMessage) ([]byte, error) {
+	return item, nil
+}
+
+// bindOrFail is bind for the engine, which takes errors.
+func (b binder) bindOrFail(markers []query.ColumnSpec, params json.RawMessage) ([][]byte, error) {
+	values, p := b.bind(markers, params)
 	if p != nil {
-		return nil, p
+		return nil, wire.Errorf(wire.ErrorCode(p.Code), "%s", p.Detail)
 	}
-	typed, err := s.opts.Engine.TypeByJSON(r.Context(), client, prepared, values)
-	if err != nil {
-		return nil, problemOf(err)
-	}
-	return typed, nil
+	return values, nil
 }
 
 // bind turns params into values of the markers' types.
@@ -73,8 +65,8 @@ func (b binder) bind(markers []query.ColumnSpec, params json.RawMessage) ([][]by
 }
 
 func (b binder) bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]byte, *Problem) {
-	var items []json.RawMessage
-	if err := json.Unmarshal(raw, &items); err != nil {
+	items := make([]json.RawMessage, 0, len(markers))
+	if err := jsonv2.Unmarshal(raw, &items); err != nil {
 		return nil, invalidf("params: %v", err)
 	}
 	if len(items) != len(markers) {
@@ -82,9 +74,9 @@ func (b binder) bindArray(markers []query.ColumnSpec, raw json.RawMessage) ([][]
 	}
 	values := make([][]byte, len(items))
 	for i, item := range items {
-		v, p := b.bindOne(fmt.Sprintf("params[%d]", i), &markers[i], item)
-		if p != nil {
-			return nil, p
+		v, err := b.bindOne(&markers[i], item)
+		if err != nil {
+			return nil, b.refusal(fmt.Sprintf("params[%d]", i), &markers[i], err)
 		}
 		values[i] = v
 	}
@@ -105,9 +97,9 @@ func (b binder) bindObject(markers []query.ColumnSpec, raw json.RawMessage) ([][
 		if !ok {
 			return nil, invalidf("params has no value for the bind marker %q", name)
 		}
-		v, p := b.bindOne(fmt.Sprintf("params.%s", name), &markers[i], item)
-		if p != nil {
-			return nil, p
+		v, err := b.bindOne(&markers[i], item)
+		if err != nil {
+			return nil, b.refusal("params."+name, &markers[i], err)
 		}
 		values[i], used[name] = v, true
 	}
@@ -139,19 +131,21 @@ func memberFor(marker string, markers []query.ColumnSpec, items map[string]json.
 	return found
 }
 
-func (b binder) bindOne(place string, marker *query.ColumnSpec, item json.RawMessage) ([]byte, *Problem) {
+func (b binder) bindOne(marker *query.ColumnSpec, item json.RawMessage) ([]byte, error) {
 	if marker.Name == plan.JSONMarker && bytes.HasPrefix(item, []byte("{")) { // the row of INSERT … JSON ?
 		item, _ = jsontext.AppendQuote(nil, item) // the request has been checked for UTF-8
 	}
 	v, err := b.convert(b.memory, marker.Type, item)
-	if b.memory.Err() != nil {
-		return nil, charge(b.memory, 0)
-	}
 	if err == nil && marker.ExactFor != "" && plan.HasFinerTime(item) {
 		err = plan.FinerTimeError(marker.ExactFor)
 	}
-	if err != nil {
-		return nil, invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)
+	return v, cmp.Or(b.memory.Err(), err)
+}
+
+// refusal explains an error of bindOne.
+func (b binder) refusal(place string, marker *query.ColumnSpec, err error) *Problem {
+	if b.memory.Err() != nil {
+		return charge(b.memory, 0)
 	}
-	return v, nil
+	return invalidf("%s, for %q of type %s: %v", place, marker.Name, marker.Type, err)
 }

@@ -134,6 +134,8 @@ var (
 	OneCall         = newLocal("one-call")         // a single set-returning function runs without a coroutine
 	CQLWrites       = newLocal("cql-writes")       // a write that means the same in both languages gets CQL's plan
 	OnlyRows        = newLocal("only-rows")        // a descending scan reads a partition of one row without a seek
+	KeptPlans       = newLocal("kept-plans")       // a text that was planned under the newest schema is not planned again
+	Shapes          = newLocal("shapes")           // statements of one row that differ only in constants share a plan
 	PastRows        = newLocal("past-rows")        // a row is read as of a time without a goroutine that waits
 )
 
