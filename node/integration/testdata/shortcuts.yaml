@@ -10,6 +10,11 @@ data:
     - cql: CREATE INDEX ON people (age)
     - {cql: "INSERT INTO people (id, name, city, age) VALUES (?, ?, ?, ?)", times: 30, batch: 1000, values: [0, 0, 30, 29]}
     - post: /v1/flush
+  view:
+    - cql: CREATE TABLE members (id int PRIMARY KEY, name text, city int)
+    - cql: CREATE MATERIALIZED VIEW by_city AS SELECT * FROM members WHERE city IS NOT NULL AND id IS NOT NULL PRIMARY KEY (city, id)
+    - {cql: "INSERT INTO members (id, name, city) VALUES (?, ?, ?)", times: 10, batch: 1000, values: [0, 0, 500]}
+    - post: /v1/flush
   events: # 50 partitions of 1,000 rows
     - cql: CREATE TABLE events (p int, c int, kind int, amount double, a text, b text, PRIMARY KEY (p, c))
     - {cql: "INSERT INTO events (p, c, kind, amount, a, b) VALUES (?, ?, ?, ?, ?, ?)", times: 50, batch: 1000, values: [50, 0, 97]}
@@ -129,6 +134,7 @@ rows:
   - {shortcut: column-picking, needs: [events], cql: "SELECT kind, amount, a FROM events"}
   - {shortcut: row-layouts, needs: [events], cql: "SELECT * FROM events"}
   - {shortcut: row-cache, needs: [users], cql: "SELECT * FROM users WHERE id = ?", times: 3000, values: [1000]}
+  - {shortcut: unchanged-rows, needs: [view], cql: "SELECT * FROM by_city WHERE city = ?", times: 500, values: [100]}
   - {shortcut: async-read, needs: [users], cql: "SELECT * FROM users WHERE id = ?", times: 3000, values: [1000]}
   - {shortcut: own-read, needs: [shop], sql: "SELECT * FROM customers WHERE id = $1", times: 1000, values: [1000]}
   - {shortcut: replica-limits, needs: [events], cql: "SELECT * FROM events WHERE p = ? LIMIT 10", times: 200, values: [50]}

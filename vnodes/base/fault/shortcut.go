@@ -89,6 +89,9 @@ var (
 	GroupArrays       = newShortcut("group-arrays")       // the common aggregates have arrays instead of a state for each group
 )
 
+// UnchangedRows is the shortcut of views: a row whose partition is as in the page's snapshot is read like any single row.
+var UnchangedRows = newShortcut("unchanged-rows")
+
 // PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
 var PointBatches = newShortcut("point-batches")
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/background"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storage/doubt"
@@ -40,7 +41,7 @@ func (x *Index) appendPlace(dst []byte, at *row.Position) []byte {
 }
 
 // readView is Read of a view. Of the limits it takes RowLimit, ByteLimit and those of an allowance; Reverse is for one partition.
-func (e *storeState) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
+func (e *Store) readView(ctx context.Context, spec *storeapi.ReadSpec, buf []byte) ([]byte, error) {
 	if err := e.Enter(); err != nil {
 		return nil, err
 	}
@@ -61,7 +62,7 @@ func (e *storeState) readView(ctx context.Context, spec *storeapi.ReadSpec, buf 
 		v := viewReader{spec: spec, found: &Matcher{Index: x, walks: true}, rows: RowReader{Ctx: ctx, Table: tables.Get(x.Table)}}
 		before := e.Doubt.GlanceAll()
 		v.dead = e.ViewDead(e.DB, x.ID)
-		v.owner, v.rows.core = e, e
+		v.owner, v.rows.core = e, &e.storeState
 		page, err := v.read(e.DB, buf)
 		e.Counts.Entries.Add(uint64(v.work))
 		whole := before.SawAll()
@@ -84,7 +85,7 @@ func (e *storeState) readView(ctx context.Context, spec *storeapi.ReadSpec, buf 
 
 // viewReader reads one page of a view.
 type viewReader struct {
-	owner  *storeState
+	owner  *Store
 	spec   *storeapi.ReadSpec
 	found  *Matcher
 	rows   RowReader
@@ -95,6 +96,9 @@ type viewReader struct {
 	steps  sched.Steps
 	origin row.Builder
 	merged []byte
+	place  []byte       // scratch
+	cell   []byte       // likewise
+	began  doubt.Moment // before the snapshot
 
 	allowance Allowance
 	ahead     Prefetcher
@@ -103,6 +107,7 @@ type viewReader struct {
 // read sees entries and rows of one moment, or a row that moves meanwhile would be at neither place.
 func (v *viewReader) read(db *pebble.DB, buf []byte) (page []byte, err error) {
 	pin := &pinSource{pinnedTable: pinnedTable{purge: v.rows.Table.Purge.Load()}, headerClock: v.owner.HeaderCache.clock.Load()}
+	v.began = v.owner.Doubt.Now()
 	snapshot := db.NewSnapshot() // after the pin's fields, as in NewPin
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	defer v.steps.End()
@@ -222,8 +227,9 @@ func (v *viewReader) take(key, origin []byte) error {
 		return err
 	}
 	v.work += EntryWork
-	v.found.slots = append(v.found.slots, doubt.SlotOf(x.Table, r.At.Token))
-	cells, err := r.Read(false)
+	slot := doubt.SlotOf(x.Table, r.At.Token)
+	v.found.slots = append(v.found.slots, slot)
+	cells, err := v.readRow(slot)
 	if err != nil {
 		return err
 	}
@@ -239,11 +245,28 @@ func (v *viewReader) take(key, origin []byte) error {
 		v.page.Partition(at.Token, at.Key, nil)
 	}
 	v.origin.Reset()
-	v.origin.Add(row.Cell{Column: storeapi.OriginColumn, Timestamp: cells.MaxTimestamp(), Value: r.At.Append(nil)})
-	v.merged, err = row.Merge(v.merged[:0], cells, v.origin.Append(nil))
+	v.place = r.At.Append(v.place[:0])
+	v.origin.Add(row.Cell{Column: storeapi.OriginColumn, Timestamp: cells.MaxTimestamp(), Value: v.place})
+	v.cell = v.origin.Append(v.cell[:0])
+	v.merged, err = row.Merge(v.merged[:0], cells, v.cell)
 	v.page.Row(at.Clustering, v.merged)
 	v.found.found++
 	return err
+}
+
+// readRow gives the located row as the snapshot has it, until the next read. While the row's slot has no write, the
+// store has the same, and gives it from the row cache or by the direct reader. The check after the read proves that; the
+// one before it only saves work. A scan would flood the row cache, and a wave has loaded the blocks for the snapshot.
+func (v *viewReader) readRow(slot uint16) (row.View, error) {
+	e, r := v.owner, &v.rows
+	if v.spec.Key != nil && !v.ahead.Cold() && e.Doubt.UnchangedSince(slot, v.began) && fault.UnchangedRows.Take() {
+		page, err := e.readStored(r.Ctx, r.rowSpec(), r.Page)
+		if err == nil && e.Doubt.UnchangedSince(slot, v.began) { // the snapshot's read reports what is wrong
+			r.Page = page
+			return row.FirstRow(page)
+		}
+	}
+	return r.Read(false)
 }
 
 // RowReader reads the rows that entries name, one by one.
@@ -257,6 +280,8 @@ type RowReader struct {
 	At     row.Position
 	Prefix []byte // of its partition
 	Page   []byte
+	spec   storeapi.ReadSpec // of the last read
+	slice  [1]storeapi.Slice // likewise
 
 	// The header cache can't serve a past state of a header. So the reader of such a state keeps the last large header,
 	// which it would otherwise decode for each row.
@@ -282,18 +307,16 @@ func (r *RowReader) Locate(origin []byte) error {
 
 // Read gives that row as its partition's deletions leave it, or the partition's statics, until the next read; nil: there is none.
 func (r *RowReader) Read(statics bool) (v row.View, err error) {
-	spec := storeapi.ReadSpec{Storage: r.Table.ID, Token: r.At.Token, Key: r.At.Key, Slices: []storeapi.Slice{{Start: r.At.Clustering, End: append(r.At.Clustering, 0)}}}
-	spec.Now = r.now
-	one := readers.Get().(*reader)
+	spec, one := r.rowSpec(), readers.Get().(*reader)
 	defer one.release()
-	spec.Clip, one.core = true, r.core
+	one.core = r.core
 	from := r.From
 	if one.cached, err = r.keptHeader(); err != nil {
 		return nil, err
 	} else if one.cached == nil {
 		from = r.Shared.Or(from, r.Table, spec.Slices[0])
 	}
-	if r.Page, err = one.read(r.Ctx, from, r.Table, &spec, r.Page); err != nil {
+	if r.Page, err = one.read(r.Ctx, from, r.Table, spec, r.Page); err != nil {
 		return nil, err
 	}
 	if r.Frozen && one.cached == nil && len(one.header.Ranges) >= MinCachedRanges && one.mayUseHeaderCache() {
@@ -303,6 +326,13 @@ func (r *RowReader) Read(statics bool) (v row.View, err error) {
 		return firstStatics(r.Page)
 	}
 	return row.FirstRow(r.Page)
+}
+
+// rowSpec describes a read of the located row. It is valid until the next call, or Locate.
+func (r *RowReader) rowSpec() *storeapi.ReadSpec {
+	r.slice[0] = storeapi.Slice{Start: r.At.Clustering, End: append(r.At.Clustering, 0)}
+	r.spec = storeapi.ReadSpec{Storage: r.Table.ID, Token: r.At.Token, Key: r.At.Key, Slices: r.slice[:], Now: r.now, Clip: true}
+	return &r.spec
 }
 
 // keptHeader returns the header of the located row's partition if the reader keeps it, or else nil.

@@ -42,6 +42,7 @@ type Tracker struct {
 	Slots  [PartitionSlots + TableSlots]Slot
 	All    atomic.Uint64 // as a slot's word, for all partitions
 	system atomic.Uint64 // as a slot's word, for system entries that are being written
+	clock  atomic.Uint64 // the present Moment
 	Wake   chan struct{} // capacity 1
 
 	Flushes   atomic.Uint64 // that have begun
@@ -57,6 +58,28 @@ type Tracker struct {
 type Slot struct {
 	Word atomic.Uint64 // | writes that ended, modulo 2^36 | writes in doubt, 28 bits |
 	Era  atomic.Uint64 // goes up with each write that the row cache can't follow, after word and before it is visible
+
+	ended atomic.Uint64 // the latest Moment at which one of its writes ended; goes up before word
+}
+
+// Moment counts the writes that have ended.
+type Moment uint64
+
+// Now returns a moment for UnchangedSince.
+func (d *Tracker) Now() Moment { return Moment(d.clock.Load()) }
+
+// UnchangedSince reports whether each write that a slot has had so far had ended at a moment. Then its partitions had one
+// content from that moment until this call, and that content is durable.
+func (d *Tracker) UnchangedSince(slot uint16, then Moment) bool {
+	return !d.Has(slot) && Moment(d.Slots[slot].ended.Load()) <= then // in this order: see Slot.end
+}
+
+// end takes a write out of doubt. Who then finds the slot at rest also finds the moment.
+func (s *Slot) end(now uint64) {
+	for was := s.ended.Load(); was < now && !s.ended.CompareAndSwap(was, now); {
+		was = s.ended.Load()
+	}
+	s.Word.Add(doubtAge - 1)
 }
 
 // PartitionHash mixes what tells partitions apart. Tokens are hashes already, of keys; tables have the same keys.
@@ -100,8 +123,9 @@ func (d *Tracker) End(slots []uint16) {
 	if len(slots) == 0 {
 		return
 	}
+	now := d.clock.Add(1)
 	for _, s := range slots {
-		d.Slots[s].Word.Add(doubtAge - 1)
+		d.Slots[s].end(now)
 	}
 	d.All.Add(doubtAge - 1)
 }
@@ -117,8 +141,9 @@ func (d *Tracker) BeginAll() {
 
 // EndAll ends BeginAll.
 func (d *Tracker) EndAll() {
+	now := d.clock.Add(1)
 	for i := range d.Slots {
-		d.Slots[i].Word.Add(doubtAge - 1)
+		d.Slots[i].end(now)
 	}
 	d.All.Add(doubtAge - 1)
 }
