@@ -35,6 +35,13 @@ var (
 	maxRereads = sizes.Vary("index.maxRereads", 128, 1)
 )
 
+const (
+	// usualViewRows is how many rows a part has room for at first.
+	usualViewRows = 32
+	// usualRowOverhead is how many bytes a page mostly adds to the cells of a row.
+	usualRowOverhead = 32
+)
+
 // viewRow is a row at its place in a view.
 type viewRow struct {
 	at    row.Position
@@ -75,6 +82,9 @@ func (v *viewRead) page() (_ []byte, failed error) {
 		return nil, err
 	}
 	parts := make([]viewPart, len(requests))
+	for i := range parts {
+		parts[i].rows = make([]viewRow, 0, min(requests[i].Spec.RowLimit, usualViewRows))
+	}
 	read := func(i int) error {
 		page, err := v.c.readPage(v.ctx, v.until, requests[i])
 		return cmp.Or(err, parts[i].add(page))
@@ -141,14 +151,19 @@ func byOwners(place *vnodes.Placement) (parts [][]vnodes.Range) {
 // inParallel calls f for 0 to n-1, maxViewReads at a time, until one fails.
 func inParallel(n int, f func(i int) error) error {
 	errs := make([]error, min(n, maxViewReads))
+	run := func(lane int) {
+		defer budget.Recover(&errs[lane], "reading a materialized view")
+		for i := lane; i < n && errs[lane] == nil; i += len(errs) {
+			errs[lane] = f(i)
+		}
+	}
 	var all sync.WaitGroup
 	for lane := range errs {
-		all.Go(func() {
-			defer budget.Recover(&errs[lane], "reading a materialized view")
-			for i := lane; i < n && errs[lane] == nil; i += len(errs) {
-				errs[lane] = f(i)
-			}
-		})
+		if lane == len(errs)-1 { // the caller's goroutine would only wait
+			run(lane)
+		} else {
+			all.Go(func() { run(lane) })
+		}
 	}
 	all.Wait()
 	return cmp.Or(errs...)
@@ -260,7 +275,7 @@ func (p *viewPart) keep(rows int) {
 
 func (p *viewPart) page() []byte {
 	var w row.PageWriter
-	w.Reset(nil)
+	w.Reset(make([]byte, 0, p.size()+usualRowOverhead*(len(p.rows)+1)))
 	for i, r := range p.rows {
 		if i == 0 || !bytes.Equal(r.at.Key, p.rows[i-1].at.Key) {
 			w.Partition(r.at.Token, r.at.Key, nil)

@@ -140,11 +140,13 @@ func (k *Keyspace) Views() (list []*Table) {
 func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Position, ok bool) {
 	r := storedRow{t: t.Base, key: key, clustering: clustering, cells: t.Base.hidden.Visible(v).Index(), now: now}
 	n := len(t.PartitionKey)
-	values := make([][]byte, n+len(t.Clustering))
-	for i := range values {
-		if values[i] = r.viewValue(t.View, t.Columns[i].Name); values[i] == nil {
+	values, size := make([][]byte, 0, 8), 0
+	for _, c := range t.Columns[:n+len(t.Clustering)] {
+		value := r.viewValue(t.View, c.Name)
+		if value == nil {
 			return at, false
 		}
+		values, size = append(values, value), size+len(value)+usualKeyOverhead
 	}
 	if !r.live() || slices.ContainsFunc(t.View.Where, r.fails) {
 		return at, false
@@ -153,13 +155,17 @@ func (t *Table) Place(key, clustering []byte, v row.View, now int64) (at row.Pos
 		values[0] = []byte(emptyTextKey)
 	}
 	var err error
-	if at.Key, err = t.AppendPartitionKey(nil, values[:n]); err != nil {
+	if at.Key, err = t.AppendPartitionKey(make([]byte, 0, size), values[:n]); err != nil {
 		return at, false
 	}
 	at.Token = vnodes.PartitionToken(at.Key)
-	at.Clustering, err = t.AppendClustering([]byte{}, values[n:])
+	at.Clustering, err = t.AppendClustering(at.Key[len(at.Key):], values[n:])
+	at.Key = slices.Clip(at.Key)
 	return at, err == nil
 }
+
+// usualKeyOverhead is how many bytes a key mostly adds to each of its values.
+const usualKeyOverhead = 4
 
 // BaseToken gives the token of all rows in a partition of the view t, where its key has all columns of the base table's.
 func (t *Table) BaseToken(key []byte) (vnodes.Token, bool) {
