@@ -63,7 +63,7 @@ func (r *request) batch(kind cql.BatchKind, items []BatchItem) (*Result, error) 
 		work.Add(r.ctx, rowCost)
 		planned = append(planned, w)
 		if repeated != nil {
-			if write, ok := repeated.write(&items[i]); ok {
+			if write, ok := repeated.write(&items[i], len(items)-i); ok {
 				writes = append(writes, write)
 				continue
 			}

@@ -2,9 +2,14 @@ package exec
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
+	"io"
 	"strings"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/schema"
@@ -23,15 +28,27 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	if err := r.env.Charge(len(v) + memberBytes*min(bytes.Count(v, []byte(":")), len(v)/5)); err != nil {
 		return nil, err
 	}
-	var doc map[string]json.RawMessage
-	if err := json.Unmarshal(v, &doc); err != nil {
+	values, unknown := map[*schema.Column][]byte{}, error(nil) // first the JSON of each value; of a repeated name, the last
+	err = eachMember(v, func(name string, value []byte) {
+		if col, ok := w.Table.Column(jsonName(name)); ok {
+			values[col] = value
+		} else if unknown == nil {
+			unknown = w.JSON.Errorf("JSON values map contains unrecognized column: %s", name)
+		}
+	})
+	if err != nil {
 		return nil, w.JSON.Errorf("Could not decode JSON string as a map: %s. (String was: %s)", jsonProblem(err), plan.Shorten(v))
 	}
-	values := map[*schema.Column][]byte{}
-	for name, raw := range doc {
-		col, ok := w.Table.Column(jsonName(name))
+	if unknown != nil {
+		return nil, unknown
+	}
+	for _, col := range w.Table.Columns {
+		raw, ok := values[col]
 		if !ok {
-			return nil, w.JSON.Errorf("JSON values map contains unrecognized column: %s", name)
+			if !w.DefaultUnset && col.Default == "" && (col.Kind == schema.Regular || col.Kind == schema.Static) {
+				values[col] = nil
+			}
+			continue
 		}
 		if refusal := w.CheckGiven(col); refusal != nil {
 			return nil, refusal
@@ -46,13 +63,6 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 			values[col] = plan.KeyForm(col.Type, values[col])
 		}
 	}
-	if !w.DefaultUnset {
-		for _, col := range w.Table.Columns {
-			if _, ok := values[col]; !ok && col.Default == "" && (col.Kind == schema.Regular || col.Kind == schema.Static) {
-				values[col] = nil
-			}
-		}
-	}
 	out, err := plan.Values(w.Table, values, w.JSON, r.x.compileFormula)
 	if err != nil {
 		return nil, err
@@ -60,6 +70,49 @@ func (r *request) fromJSON(w *plan.Write) (*plan.Write, error) {
 	out.TTL, out.Timestamp, out.Upsert = w.TTL, w.Timestamp, w.Upsert
 	out.GeneratesKey = out.GeneratesKey && w.If == nil
 	return out, nil
+}
+
+// memberReader splits a document into its members.
+type memberReader struct {
+	text    bytes.Buffer // a decoder reads this type in place
+	decoder jsontext.Decoder
+}
+
+var memberReaders = sync.Pool{New: func() any { return new(memberReader) }}
+
+// lenientJSON accepts what json.Unmarshal does.
+var lenientJSON = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+
+func (m *memberReader) reset(document []byte) {
+	m.text = *bytes.NewBuffer(document)
+	m.decoder.Reset(&m.text, lenientJSON)
+}
+
+// eachMember calls f for each member of an object, with a value that aliases the document. null has no members. For any
+// other document, it returns the error of json.Unmarshal, perhaps after some calls.
+func eachMember(document []byte, f func(name string, value []byte)) error {
+	m := memberReaders.Get().(*memberReader)
+	defer memberReaders.Put(m)
+	defer m.reset(nil)
+	m.reset(document)
+	d := &m.decoder
+	token, err := d.ReadToken()
+	kind := token.Kind()
+	for err == nil && kind == '{' {
+		if token, err = d.ReadToken(); err != nil || token.Kind() == '}' {
+			break
+		}
+		name := token.String()
+		var value jsontext.Value
+		if value, err = d.ReadValue(); err == nil {
+			end := int(d.InputOffset())
+			f(name, document[end-len(value):end:end])
+		}
+	}
+	if err == nil && (kind == '{' || kind == 'n') && len(bytes.Trim(document[d.InputOffset():], " \t\r\n")) == 0 {
+		return nil
+	}
+	return cmp.Or(json.Unmarshal(document, new(map[string]json.RawMessage)), err, io.ErrUnexpectedEOF)
 }
 
 // jsonProblem is why a document isn't an object, without Go's names for things.

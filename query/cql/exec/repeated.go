@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	// A repeatedInsert allocates for this many rows at a time, and at most for this many bytes.
+	// A repeatedInsert allocates for at most this many rows at a time, and at most for this many bytes.
 	repeatedRows  = sizes.Vary("exec.repeatedRows", 64, 1)
 	repeatedBytes = sizes.Vary("exec.repeatedBytes", 32<<10, 256)
 )
@@ -47,9 +47,9 @@ type repeatedInsert struct {
 // repeatInsert returns nil unless a statement, which has just run, writes bound values to one plain row.
 func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
 	t := w.Table
-	if !w.Marker || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil || w.TTL == nil && t.Options.DefaultTTL > 0 ||
-		t.HasSpellings() || r.x.guards.Load().values || t.Compact || len(t.Views) > 0 || len(p.FloatKeys) > 0 ||
-		r.params.Level == consistency.Any {
+	if !w.Marker || w.JSON != nil || !w.Plain() || p.Calls || len(w.Statics) > 0 || w.Checks != nil ||
+		w.TTL == nil && t.Options.DefaultTTL > 0 || t.HasSpellings() || r.x.guards.Load().values || t.Compact || len(t.Views) > 0 ||
+		len(p.FloatKeys) > 0 || r.params.Level == consistency.Any {
 		return nil
 	}
 	for _, c := range w.Cells {
@@ -63,6 +63,12 @@ func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
 		return nil
 	}
 	x := &repeatedInsert{r: r, plan: p, w: w, cells: slices.Clone(w.Cells)}
+	x.columns, x.ends = make([]row.ColumnID, 0, len(x.cells)+1), make([]int, 0, len(x.cells)+1)
+	valueBytes := 0 // the next rows are probably like the first
+	for _, v := range r.env.Values {
+		valueBytes += len(v)
+	}
+	x.values = make([]byte, 0, min(valueBytes, repeatedBytes/8))
 	slices.SortFunc(x.cells, func(a, b plan.Cell) int { return cmp.Compare(a.Column.ID, b.Column.ID) })
 	x.flat = !slices.ContainsFunc(p.Markers, func(m plan.ColumnSpec) bool { return len(m.Type.Elems) > 0 || hasJSON(m.Type) })
 	if t.Series != nil {
@@ -71,8 +77,9 @@ func (r *request) repeatInsert(p *plan.Plan, w *plan.Write) *repeatedInsert {
 	return x
 }
 
-// write returns what request.mutations would for a statement of the batch, or reports false.
-func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
+// write returns what request.mutations would for a statement of the batch, or reports false. left is the number of
+// statements from this one on.
+func (x *repeatedInsert) write(item *BatchItem, left int) (_ coordinator.Write, ok bool) {
 	r, t := x.r, x.w.Table
 	if item.Plan != x.plan || !x.bind(item) {
 		return coordinator.Write{}, false
@@ -84,12 +91,12 @@ func (x *repeatedInsert) write(item *BatchItem) (_ coordinator.Write, ok bool) {
 	if !single || !one || t.IsEmptyKey(partition.Key) || !x.isInTime(clustering) || !stamped || x.mayExpire() || !x.gather() {
 		return coordinator.Write{}, false
 	}
-	size := plainRowBytes + plainCellBytes*(len(x.columns)+len(x.nulls)) + len(x.values)
+	rows, size := min(repeatedRows, left), plainRowBytes+plainCellBytes*(len(x.columns)+len(x.nulls))+len(x.values)
 	if cap(x.room)-len(x.room) < size {
-		x.room = make([]byte, 0, min(repeatedRows*size, repeatedBytes))
+		x.room = make([]byte, 0, min(rows*size, repeatedBytes))
 	}
 	if len(x.entries) == 0 {
-		if x.entries = make([]row.Entry, repeatedRows); r.ctx.Err() != nil {
+		if x.entries = make([]row.Entry, rows); r.ctx.Err() != nil {
 			return coordinator.Write{}, false
 		}
 	}

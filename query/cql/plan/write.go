@@ -85,8 +85,11 @@ func (w *Write) Strict() bool { return !w.Upsert && dialect.StrictWrites.On(w.Ta
 
 // Plain reports a write of one partition whose rows, if it names any, are one: what it costs is bounded by the size of its values.
 func (w *Write) Plain() bool {
-	if w.JSON != nil || w.ListReads > 0 || w.If != nil || w.Table.Transactional() {
-		return false // its keys are in the document; it reads before it writes
+	if w.ListReads > 0 || w.If != nil || w.Table.Transactional() {
+		return false // it reads before it writes
+	}
+	if w.JSON != nil { // the document decides which defaults are computed, and a default may wait for a sequence
+		return w.JSON.Op == OpMarker && !slices.ContainsFunc(w.Table.Columns, func(c *schema.Column) bool { return c.Default != "" })
 	}
 	for _, r := range w.Where.Keys {
 		if r.Op != cql.Eq {
@@ -665,17 +668,17 @@ func (p *Plan) oneTable() bool {
 // Values gives the plan of an INSERT of known values: what INSERT JSON comes to once its document is read, with errors at the document's
 // place. It has no USING.
 func Values(t *schema.Table, values map[*schema.Column][]byte, document *Expr, compile FormulaCompiler) (*Write, error) {
-	place := document.at
+	place := cql.Node(document.at)
 	c := &compiler{schema: &Schema{Catalog: noCatalog, CompileFormula: compile}, table: t, plan: &Plan{}}
-	w := &Write{Table: t, Marker: true, Inserts: true}
-	var keys []*Relation
+	w := &Write{Table: t, Marker: true, Inserts: true, Cells: make([]Cell, 0, min(len(values), len(t.Regulars)))}
+	keys, constants := make([]*Relation, 0, len(t.PartitionKey)+len(t.Clustering)), make([]Expr, 0, len(values))
 	for _, col := range t.Columns {
 		v, ok := values[col]
 		if !ok {
 			continue
 		}
-		x := &Expr{Op: OpConst, Type: col.Type, Value: v, Name: col.Name, at: place}
-		keys = w.give(keys, col, x, place)
+		constants = append(constants, Expr{Op: OpConst, Type: col.Type, Value: v, Name: col.Name, at: document.at})
+		keys = w.give(keys, col, &constants[len(constants)-1], place)
 	}
 	given := func(col *schema.Column) bool {
 		_, ok := values[col]
