@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -98,35 +99,41 @@ func ContentsOf(t *schema.Table, pages [][]byte, mutations ...*row.Mutation) (Co
 	return contents, err
 }
 
-// MergeWrites puts the mutations of one partition together.
+// MergeWrites puts the mutations of one partition together, in the place of its first. It does not change writes, and
+// returns that list itself if each partition occurs once.
 func MergeWrites(writes []coordinator.Write) ([]coordinator.Write, error) {
 	if len(writes) < 2 {
 		return writes, nil
 	}
-	first := make(map[PartitionID]int, len(writes))
-	out := make([]coordinator.Write, 0, len(writes))
-	groups := make([][]*row.Mutation, len(writes)) // nil for a partition with one mutation
-	for i := range writes {
-		m := &writes[i].Mutation
-		id := PartitionID{Storage: m.Storage, Key: string(m.Key)}
-		switch at, ok := first[id]; {
-		case !ok:
-			first[id], out = len(out), append(out, writes[i])
-		case groups[at] == nil:
-			groups[at] = []*row.Mutation{&out[at].Mutation, m}
-		default:
-			groups[at] = append(groups[at], m)
-		}
+	sets := row.Duplicates(len(writes), func(i, j int) int {
+		a, b := &writes[i].Mutation, &writes[j].Mutation
+		return cmp.Or(cmp.Compare(a.Storage, b.Storage), bytes.Compare(a.Key, b.Key))
+	})
+	if len(sets) == 0 {
+		return slices.Clip(writes), nil
 	}
-	for i, g := range groups {
-		if g == nil {
-			continue
+	merged, left := make([]*row.Mutation, len(writes)), len(writes) // nil: it is merged into an earlier one
+	for i := range writes {
+		merged[i] = &writes[i].Mutation
+	}
+	var parts []*row.Mutation
+	for _, same := range sets {
+		parts = slices.Grow(parts[:0], len(same))
+		for _, i := range same {
+			parts, merged[i] = append(parts, merged[i]), nil
 		}
-		m, err := row.MergeMutations(g)
+		m, err := row.MergeMutations(parts)
 		if err != nil {
 			return nil, err
 		}
-		out[i].Mutation = *m
+		merged[same[0]], left = m, left-len(same)+1
+	}
+	out := make([]coordinator.Write, 0, left)
+	for i, m := range merged {
+		if m != nil {
+			out = append(out, writes[i])
+			out[len(out)-1].Mutation = *m
+		}
 	}
 	return out, nil
 }
