@@ -9,6 +9,7 @@ import (
 
 	"github.com/nodedb/nodedb/coordinator/consistency"
 	"github.com/nodedb/nodedb/coordinator/message"
+	"github.com/nodedb/nodedb/coordinator/trace"
 	"github.com/nodedb/nodedb/gossip/rpc"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -43,9 +44,14 @@ func (r *WriteRequest) logged() bool { return r.Kind == WriteBatch && len(r.Writ
 // is unknown whether any was sent.
 type batchOp struct {
 	c    *Coordinator
-	op   *writeOp
+	op   *writeOp // may serve another write once it has begun, so holders' late answers use the copies below
 	msg  message.BatchMessage
 	done func(error)
+
+	level   consistency.Level
+	until   time.Time
+	span    *trace.Span
+	traceID [16]byte
 
 	mu struct {
 		sync.Mutex
@@ -87,8 +93,7 @@ func (c *Coordinator) startBatch(ctx context.Context, r *WriteRequest, until tim
 		c.retryReopened(err, until, func() { c.startBatch(ctx, r, until, done) }, done)
 		return
 	}
-	b.op = op
-	op.kept.Store(true) // by b
+	b.op, b.level, b.until, b.span, b.traceID = op, r.Level, until, op.span, r.Trace
 	if r.Level == consistency.Any {
 		op.afterAnswers = b.forgetIfApplied
 	}
@@ -173,25 +178,25 @@ func (b *batchOp) end() {
 
 // ask sends a node the entry.
 func (b *batchOp) ask(n *vnodes.Node) {
-	if b.op.span != nil {
-		b.op.span.Addf("Writing the batch log to /%s", n.Address)
+	if b.span != nil {
+		b.span.Addf("Writing the batch log to /%s", n.Address)
 	}
 	sent := time.Now()
 	answer := func(err error) {
-		traceAnswer(b.op.span, n, "BATCH_LOG", sent, err)
+		traceAnswer(b.span, n, "BATCH_LOG", sent, err)
 		b.answer(n, err)
 	}
 	if n.ID == b.c.Self {
 		b.c.BatchLog.Put(&b.msg, answer)
 		return
 	}
-	left := time.Until(b.op.until)
+	left := time.Until(b.until)
 	if left <= 0 {
 		answer(rpc.ErrTimeout)
 		return
 	}
 	b.msg.Encode(func(body []byte) {
-		b.c.Transport.Send(&rpc.Call{To: b.c.Cluster.Peer(n), Verb: rpc.VerbBatchLog, Body: body, Timeout: left, Trace: b.op.r.Trace,
+		b.c.Transport.Send(&rpc.Call{To: b.c.Cluster.Peer(n), Verb: rpc.VerbBatchLog, Body: body, Timeout: left, Trace: b.traceID,
 			Done: func(_ []byte, err error) { answer(err) }})
 	})
 }
@@ -222,7 +227,7 @@ func (b *batchOp) answer(n *vnodes.Node, err error) {
 // impatient stops waiting for holders that have not answered: others are asked, and at the end of the request's time it is given up.
 func (b *batchOp) impatient() {
 	b.mu.Lock()
-	if left := time.Until(b.op.until); left > 0 {
+	if left := time.Until(b.until); left > 0 {
 		b.mu.timer.Reset(left)
 		for i := range b.mu.asked {
 			if h := &b.mu.asked[i]; h.state == holderAwaited {
@@ -261,7 +266,7 @@ func (b *batchOp) forgetIfApplied() {
 
 // written takes the write's outcome.
 func (b *batchOp) written(err error) {
-	if err == nil && b.op.afterAnswers == nil {
+	if err == nil && b.level != consistency.Any {
 		b.forget()
 	}
 	b.done(err)
@@ -272,7 +277,7 @@ func (b *batchOp) written(err error) {
 func (b *batchOp) giveUp(err error) {
 	b.op.admitted.Leave()
 	b.forget()
-	b.op.span.End("write", err)
+	b.span.End("write", err)
 	b.done(err)
 }
 

@@ -70,6 +70,10 @@ type writeOp struct {
 	oneBytes    [1][]byte
 	bytes       []byte
 
+	// Room of targets and own.Decoded for a write of several partitions. It is zero while the op is in the pool.
+	manyTargets   []writeTarget
+	manyMutations []row.Mutation
+
 	onOwn    func(error)            // the own replica's answer, made once
 	onRemote [3]func([]byte, error) // those of fewNodes, made once each
 
@@ -109,6 +113,9 @@ type nodeWrite struct {
 	led     bool     // has them already (led): gets no message
 	call    rpc.Call // of a live one that isn't oneself
 }
+
+// usualTargets is how many targets of a larger write a node has room for at first.
+const usualTargets = 16
 
 // onlyFirst are the targets of a node in a write of one partition. It is not changed.
 var onlyFirst = []int{0}
@@ -309,7 +316,13 @@ func (op *writeOp) leave() {
 		return
 	}
 	c, spent := op.c, op.r.Spent
+	targets, mutations := op.manyTargets, op.manyMutations
 	*op = writeOp{onOwn: op.onOwn, onRemote: op.onRemote, bytes: buffers.Reuse(op.bytes)}
+	if len(targets) <= maxKeptTargets {
+		clear(targets)
+		clear(mutations)
+		op.manyTargets, op.manyMutations = targets[:0], mutations[:0]
+	}
 	if cap(op.bytes) > maxKeptBytes {
 		buffers.Put(op.bytes)
 		op.bytes = nil
@@ -323,13 +336,17 @@ func (op *writeOp) leave() {
 // maxKeptBytes is the largest encoded mutation whose room an op keeps.
 const maxKeptBytes = buffers.Min
 
+// maxKeptTargets is the number of partitions of the largest write whose room an op keeps.
+const maxKeptTargets = 64
+
 // plan finds every mutation's owners and refuses a level that the live ones can't meet.
 func (op *writeOp) plan() error {
 	if len(op.r.Points) > 0 {
 		return op.planPoints()
 	}
 	if op.targets, op.nodes = op.oneTarget[:], op.fewNodes[:0]; len(op.r.Writes) != 1 {
-		op.targets = make([]writeTarget, len(op.r.Writes))
+		op.manyTargets = slices.Grow(op.manyTargets, len(op.r.Writes))[:len(op.r.Writes)]
+		op.targets = op.manyTargets
 	}
 	for i := range op.r.Writes {
 		w := &op.r.Writes[i]
@@ -395,7 +412,7 @@ func (op *writeOp) assign(n *vnodes.Node, target int) {
 	}
 	targets := onlyFirst
 	if len(op.targets) > 1 {
-		targets = []int{target}
+		targets = append(make([]int, 0, min(len(op.targets)-target, usualTargets)), target)
 	}
 	op.nodes = append(op.nodes, nodeWrite{node: n, targets: targets, alive: op.c.Cluster.Alive(n.ID)})
 }
@@ -448,7 +465,12 @@ func (op *writeOp) send() {
 // writeOwn writes to the own replica. What it gets are the mutations themselves: encoding and decoding them would only cost.
 func (op *writeOp) writeOwn(self int, f *message.Fence) {
 	op.self = self
-	op.own = op.ownMessage(&op.nodes[self], f, op.oneMutation[:0])
+	room := op.oneMutation[:]
+	if n := len(op.nodes[self].targets); n > 1 && len(op.manyTargets) > 0 {
+		op.manyMutations = slices.Grow(op.manyMutations, n)[:n]
+		room = op.manyMutations
+	}
+	op.own = op.ownMessage(&op.nodes[self], f, room[:0])
 	op.c.Local.Write(&op.own, op.onOwn)
 }
 
