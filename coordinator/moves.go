@@ -26,3 +26,10 @@ func (c *Coordinator) afterMove(until time.Time, attempt int, from rpc.Peer, epo
 		done(err)
 	})
 }
+
+// hintAll keeps hints for all nodes of an attempt that ended with its ring, where no other follows: some may have taken the write, and the others would lack it.
+func (op *writeOp) hintAll() {
+	for i := range op.nodes {
+		op.hint(&op.nodes[i], false)
+	}
+}

@@ -759,13 +759,6 @@ func (op *writeOp) hint(n *nodeWrite, countsAs bool) {
 	}
 }
 
-// hintAll keeps hints for all nodes of an attempt that ended with its ring, where no other follows: some may have taken the write, and the others would lack it.
-func (op *writeOp) hintAll() {
-	for i := range op.nodes {
-		op.hint(&op.nodes[i], false)
-	}
-}
-
 // hinted takes a durable hint for a write at ANY: all nodes of the target may be down.
 func (op *writeOp) hinted(target int) {
 	op.mu.Lock()
