@@ -16,6 +16,7 @@ var poolsWithoutBytes = []string{
 	"coordinator/replica/writer.go",
 	"coordinator/txn/participants.go",
 	"query/client/load/rows.go",
+	"query/cql/exec/json.go",
 	"query/cql/exec/rowchange.go",
 	"query/cql/exec/rowwriter.go",
 	"query/cql/exec/select.go",

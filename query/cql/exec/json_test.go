@@ -14,14 +14,16 @@ import (
 
 func TestMembersAreReadAsByUnmarshal(t *testing.T) {
 	names := []string{`"a"`, `"a"`, `"\u0061"`, `"B"`, `"\"B\""`, `""`, `"\ud800"`, "\"\xff\""}
-	values := []string{`1`, `-1.5e3`, `null`, `true`, `"x\n"`, `"\ud800"`, `[1, {"a":1,"a":2} ]`, `{}`, `"` + strings.Repeat("x", 5000) + `"`}
+	values := []string{`1`, `-1.5e3`, `null`, `true`, `"x\n"`, `"\ud800"`, `[1, {"a":1,"a":2} ]`, `{}`}
+	values = append(values, `"`+strings.Repeat("x", 5000)+`"`)
 	damage := []string{"", "", ",", ":", "{", "}", "[", `"`, `\`, "null", "0", " ", "\x00", "\f"}
 	random := rand.New(rand.NewPCG(1, 2))
 	blank := func() string { return shortcuttest.Text(random, 2, " ", "\n", "\t", "\r") }
 	for range 5000 {
 		members := make([]string, random.IntN(4))
 		for i := range members {
-			members[i] = blank() + shortcuttest.Pick(random, names...) + blank() + ":" + blank() + shortcuttest.Pick(random, values...) + blank()
+			name, value := shortcuttest.Pick(random, names...), shortcuttest.Pick(random, values...)
+			members[i] = blank() + name + blank() + ":" + blank() + value + blank()
 		}
 		text := "{" + strings.Join(members, ",") + "}"
 		if random.IntN(10) == 0 {
