@@ -256,14 +256,20 @@ func runOne(ctx context.Context, o *Options, admin *wire.Client, w *Workload, ha
 // makeTable makes the keyspace, and an empty table.
 func makeTable(ctx context.Context, o *Options, admin *wire.Client, t *Table) error {
 	statements := []string{
-		fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS "%s" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}`, o.Keyspace, o.Replication),
 		fmt.Sprintf(`DROP TABLE IF EXISTS "%s".%s`, o.Keyspace, t.Name),
 		t.create(o.Keyspace),
 	}
 	for _, column := range t.indexes {
 		statements = append(statements, fmt.Sprintf(`CREATE INDEX ON "%s".%s (%s) USING 'sai'`, o.Keyspace, t.Name, column))
 	}
-	for _, cql := range statements {
+	return define(ctx, o, admin, statements...)
+}
+
+// define makes the keyspace if it is missing, changes its schema, and waits until all nodes agree.
+func define(ctx context.Context, o *Options, admin *wire.Client, statements ...string) error {
+	keyspace := fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS "%s" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}`,
+		o.Keyspace, o.Replication)
+	for _, cql := range append([]string{keyspace}, statements...) {
 		if _, err := admin.Query(ctx, cql, nil); err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrServer, cql, err)
 		}

@@ -31,19 +31,10 @@ type CompareOptions struct {
 // Compare runs the same load on nodedb and on a peer, one at a time, in pairs of passes whose order alternates: nodedb, peer, peer, nodedb.
 // With an error, the comparison has what there is nonetheless.
 func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
-	if o.Nodes < 1 || o.Nodes > maxNodes {
-		return nil, fmt.Errorf("%w: %d nodes: expected 1 to %d", ErrOptions, o.Nodes, maxNodes)
-	}
 	if (o.Peer == "") == (o.PeerBinary == "") {
 		return nil, fmt.Errorf("%w: expected either a command for the peer database or another build of nodedb", ErrOptions)
 	}
-	if o.Passes = cmp.Or(o.Passes, DefaultPasses); o.Passes < 1 || o.Passes > maxPasses {
-		return nil, fmt.Errorf("%w: %d passes: expected 1 to %d", ErrOptions, o.Passes, maxPasses)
-	}
-	if o.Warm < 0 || o.PeerWarm < 0 {
-		return nil, fmt.Errorf("%w: warm-up times of %s and %s: they cannot be negative", ErrOptions, o.Warm, o.PeerWarm)
-	}
-	if _, err := o.Load.withDefaults(); err != nil {
+	if err := o.checkSizes(); err != nil {
 		return nil, err
 	}
 	if _, err := o.Load.workloads(); err != nil {
@@ -75,6 +66,21 @@ func Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	}
 	c.summarize(own.name())
 	return c, errors.Join(errs...)
+}
+
+// checkSizes refuses numbers that are out of range, and sets the default number of passes.
+func (o *CompareOptions) checkSizes() error {
+	if o.Nodes < 1 || o.Nodes > maxNodes {
+		return fmt.Errorf("%w: %d nodes: expected 1 to %d", ErrOptions, o.Nodes, maxNodes)
+	}
+	if o.Passes = cmp.Or(o.Passes, DefaultPasses); o.Passes < 1 || o.Passes > maxPasses {
+		return fmt.Errorf("%w: %d passes: expected 1 to %d", ErrOptions, o.Passes, maxPasses)
+	}
+	if o.Warm < 0 || o.PeerWarm < 0 {
+		return fmt.Errorf("%w: warm-up times of %s and %s: they cannot be negative", ErrOptions, o.Warm, o.PeerWarm)
+	}
+	_, err := o.Load.withDefaults()
+	return err
 }
 
 // maxNodes of one system on one machine.

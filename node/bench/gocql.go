@@ -6,19 +6,15 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"sync"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
 )
 
-// gocqlShare is what one worker has of a gocql session. gocql is synchronous: a slot is a goroutine.
-type gocqlShare struct {
+// gocqlClient runs calls on a gocql session.
+type gocqlClient struct {
 	session    *gocql.Session
 	statements []string
 	level      gocql.Consistency
-	quit       chan struct{}
-	owned      sync.WaitGroup
-	last       bool // closes the session
 }
 
 // dialGocql makes one session with o.Conns connections, as gocql counts them (so many a host), shared by as many workers.
@@ -39,50 +35,15 @@ func dialGocql(ctx context.Context, o *Options, statements []string) ([]session,
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrServer, err)
 	}
-	all := make([]session, o.Conns)
+	g := &gocqlClient{s, statements, cluster.Consistency}
+	all := make([]session, o.Conns-1, o.Conns)
 	for i := range all {
-		all[i] = &gocqlShare{session: s, statements: statements, level: cluster.Consistency, quit: make(chan struct{}), last: i == len(all)-1}
+		all[i] = newBlocking(g.run, nil)
 	}
-	return all, ctx.Err()
+	return append(all, newBlocking(g.run, s.Close)), ctx.Err()
 }
 
-func (g *gocqlShare) close() {
-	close(g.quit)
-	g.owned.Wait()
-	if g.last {
-		g.session.Close()
-	}
-}
-
-// gocqlSlot runs one call after the other.
-type gocqlSlot struct {
-	*gocqlShare
-	calls chan *call
-	done  func(answer, error)
-}
-
-func (g *gocqlShare) slot(done func(answer, error)) sender {
-	s := &gocqlSlot{g, make(chan *call, 1), done}
-	g.owned.Go(func() {
-		for {
-			select {
-			case c := <-s.calls:
-				s.done(s.run(c))
-			case <-g.quit:
-				return
-			}
-		}
-	})
-	return s
-}
-
-// send never waits: a slot has one call at a time.
-func (s *gocqlSlot) send(c *call) error {
-	s.calls <- c
-	return nil
-}
-
-func (s *gocqlSlot) run(c *call) (answer, error) {
+func (s *gocqlClient) run(c *call) (answer, error) {
 	cql := s.statements[c.statement]
 	if c.batch > 0 {
 		kind := gocql.UnloggedBatch
@@ -93,7 +54,7 @@ func (s *gocqlSlot) run(c *call) (answer, error) {
 		for n, at := len(c.values)/c.batch, 0; at < len(c.values); at += n {
 			b = b.Query(cql, rawValues(c.values[at:at+n])...)
 		}
-		return &gocqlRows{}, b.Exec()
+		return &heldRows{}, b.Exec()
 	}
 	q := s.session.Query(cql, rawValues(c.values)...).Consistency(s.level)
 	if c.pageSize > 0 {
@@ -124,17 +85,8 @@ func rawValues(values [][]byte) []any {
 	return out
 }
 
-// gocqlRows are the rows of an answer.
-type gocqlRows struct {
-	values  [][]byte // of all rows, one after the other
-	columns int
-	row     [][]byte
-	state   []byte
-	err     error
-}
-
-func readAll(iter *gocql.Iter) *gocqlRows {
-	g := &gocqlRows{columns: len(iter.Columns())}
+func readAll(iter *gocql.Iter) *heldRows {
+	g := &heldRows{columns: len(iter.Columns())}
 	values, into := make([]raw, g.columns), make([]any, g.columns)
 	for i := range into {
 		into[i] = &values[i]
@@ -150,21 +102,6 @@ func readAll(iter *gocql.Iter) *gocqlRows {
 	g.err = iter.Close()
 	return g
 }
-
-// Next goes to the next row.
-func (g *gocqlRows) Next() bool {
-	if len(g.values) == 0 {
-		return false
-	}
-	g.row, g.values = g.values[:g.columns], g.values[g.columns:]
-	return true
-}
-
-// Row is the row that Next went to.
-func (g *gocqlRows) Row() [][]byte { return g.row }
-
-// Err is what ended the answer early.
-func (g *gocqlRows) Err() error { return g.err }
 
 // quiet drops what the driver logs: it comes back as errors too.
 type quiet struct{}

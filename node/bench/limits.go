@@ -190,13 +190,14 @@ const maxLimitWarm = 6 * time.Second
 // nullSystem is the CQL server that does nothing, in a process of its own.
 type nullSystem struct {
 	binary, addr string
+	http         bool // an empty HTTP handler instead
 	cmd          *exec.Cmd
 }
 
 func (s *nullSystem) name() string { return "null CQL server" }
 
 func (s *nullSystem) start(ctx context.Context, _ int) (hosts []string, pids []int, err error) {
-	s.cmd = exec.CommandContext(ctx, s.binary, "bench", "null", "--listen", s.addr)
+	s.cmd = exec.CommandContext(ctx, s.binary, "bench", "null", "--listen", s.addr, fmt.Sprint("--http=", s.http))
 	s.cmd.Stderr = os.Stderr
 	if err := s.cmd.Start(); err != nil {
 		return nil, nil, err

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"net"
+	"net/http"
 
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/query/server/native"
@@ -39,13 +40,19 @@ func (nullEngine) Start(_ context.Context, _ *query.Session, _ [16]byte, _ *quer
 	return true
 }
 
-// ServeNull runs a CQL server that does nothing, until the context ends.
-func ServeNull(ctx context.Context, addr string) error {
+// ServeNull runs a CQL or HTTP server that does nothing, until the context ends.
+func ServeNull(ctx context.Context, addr string, overHTTP bool) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
 	}
-	s := native.New(native.Options{Engine: nullEngine{}})
+	var s interface {
+		Serve(net.Listener) error
+		Shutdown(context.Context) error
+	} = &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	if !overHTTP {
+		s = native.New(native.Options{Engine: nullEngine{}})
+	}
 	stop := context.AfterFunc(ctx, func() { _ = s.Shutdown(context.Background()) })
 	defer stop()
 	if err := s.Serve(l); ctx.Err() == nil {

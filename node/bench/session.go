@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/nodedb/nodedb/query/wire"
 )
@@ -146,3 +147,70 @@ func (s *leanSlot) answered(r wire.Response, err error) {
 	s.call.pageState = res.PageState
 	s.done(res, nil)
 }
+
+// blocking is a session of a client that waits for each answer, so a slot is a goroutine.
+type blocking struct {
+	run    func(*call) (answer, error)
+	closed func() // called last; may be nil
+	quit   chan struct{}
+	owned  sync.WaitGroup
+}
+
+func newBlocking(run func(*call) (answer, error), closed func()) session {
+	return &blocking{run: run, closed: closed, quit: make(chan struct{})}
+}
+
+func (b *blocking) close() {
+	close(b.quit)
+	b.owned.Wait()
+	if b.closed != nil {
+		b.closed()
+	}
+}
+
+func (b *blocking) slot(done func(answer, error)) sender {
+	calls := make(blockingSlot, 1)
+	b.owned.Go(func() {
+		for {
+			select {
+			case c := <-calls:
+				done(b.run(c))
+			case <-b.quit:
+				return
+			}
+		}
+	})
+	return calls
+}
+
+type blockingSlot chan *call
+
+// send never waits: a slot has one call at a time.
+func (s blockingSlot) send(c *call) error {
+	s <- c
+	return nil
+}
+
+// heldRows are the rows of an answer that was read whole.
+type heldRows struct {
+	values  [][]byte // of all rows, one after the other
+	columns int
+	row     [][]byte
+	state   []byte
+	err     error
+}
+
+// Next goes to the next row.
+func (g *heldRows) Next() bool {
+	if len(g.values) == 0 {
+		return false
+	}
+	g.row, g.values = g.values[:g.columns], g.values[g.columns:]
+	return true
+}
+
+// Row is the row that Next went to.
+func (g *heldRows) Row() [][]byte { return g.row }
+
+// Err is what ended the answer early.
+func (g *heldRows) Err() error { return g.err }

@@ -33,7 +33,7 @@ func (m *meter) settle(ctx context.Context, name string, d time.Duration, say fu
 		return nil
 	}
 	rest := resting{enough: d}
-	tick := time.NewTicker(restWindow)
+	tick := time.NewTicker(min(restWindow, d))
 	defer tick.Stop()
 	say("%s: waiting until the server is idle", name)
 	before, at := m.read(), time.Now()

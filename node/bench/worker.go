@@ -68,6 +68,7 @@ type op struct {
 	buf    []byte
 	key    []byte
 	expect [64]byte
+	wanted cells // the values that the rest of the answer must have, in Wide
 }
 
 // opBytes is more than any operation's values take; a buffer that grew would leave earlier values in the old one, which is only slower.

@@ -39,7 +39,7 @@ Examples:
 		Flags:  workloadFlags(),
 		Action: func(c *cli.Context) error { return runBench(c, files) },
 		Subcommands: []*cli.Command{
-			benchCompareCommand(files), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(),
+			benchCompareCommand(files), benchWideCommand(), benchLimitsCommand(files), benchGrowthCommand(), benchVolumeCommand(),
 			benchSoakCommand(), benchNullCommand(),
 		},
 	}

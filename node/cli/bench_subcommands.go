@@ -273,11 +273,14 @@ terminal.
 Examples:
   nodedb bench null --listen 127.0.0.9:9042
   nodedb bench 127.0.0.9 --only insert`,
-		Flags: []cli.Flag{&cli.StringFlag{Name: "listen", Usage: "listen on `HOST:PORT`", Value: "127.0.0.1:9042"}},
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "listen", Usage: "listen on `HOST:PORT`", Value: "127.0.0.1:9042"},
+			&cli.BoolFlag{Name: "http", Usage: "serve HTTP with an empty handler, instead of CQL"},
+		},
 		Action: func(c *cli.Context) error {
 			ctx, cancel := benchInterruptible()
 			defer cancel()
-			return bench.ServeNull(ctx, c.String("listen"))
+			return bench.ServeNull(ctx, c.String("listen"), c.Bool("http"))
 		},
 	}
 }
