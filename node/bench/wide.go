@@ -254,6 +254,9 @@ func (w *wideRun) filled(t *caseTable) int64 {
 // provide creates and fills a table, and what stands for it in an interface that has a store of its own.
 func (w *wideRun) provide(ctx context.Context, t *caseTable, v *via) error {
 	fill := func(v *via) error {
+		if t.rows == 0 {
+			return nil
+		}
 		_, err := w.send(ctx, t, cmp.Or(t.fill, putRow), v, stretch{ops: w.filled(t)})
 		return err
 	}
@@ -261,6 +264,7 @@ func (w *wideRun) provide(ctx context.Context, t *caseTable, v *via) error {
 		if err := define(ctx, &w.load, w.admin, strings.Split(w.expand(t.schema, t), "; ")...); err != nil {
 			return err
 		}
+		w.next[t] = 0
 		if err := fill(viaCQL); err != nil {
 			return err
 		}
@@ -286,7 +290,7 @@ func (w *wideRun) expand(text string, t *caseTable) string {
 // stretch says which rows a request is sent for, and for how long.
 type stretch struct {
 	first  int64
-	d      time.Duration // 0: until ops requests are done
+	d      time.Duration // 0: until ops requests are done, which is not measured
 	ops    int64
 	random bool          // draw from the rows of the fill, instead of counting from first
 	settle time.Duration // first wait until the servers have been idle for so long
@@ -315,7 +319,11 @@ func (w *wideRun) send(ctx context.Context, t *caseTable, q *request, v *via, s 
 	if v == viaEmpty {
 		r.meter.pids = w.nullPids
 	}
-	r.makeWorkers(w.load.InFlight[0])
+	inFlight := w.load.InFlight[0]
+	if s.d == 0 && (v == viaCQL || v.requests != nil) { // a fill would otherwise wait for a sync every few rows
+		inFlight = max(inFlight, DefaultInFlight)
+	}
+	r.makeWorkers(int(min(int64(inFlight), max(s.ops, 1))))
 	row, rows := caseRow{table: t, seed: w.o.Seed, filled: w.filled(t)}, max(q.rows, 1)
 	begin := func(o *op) {
 		row := row.plus(r.space.next.Add(rows) - rows)

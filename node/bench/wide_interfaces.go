@@ -359,15 +359,15 @@ func dialPostgres(ctx context.Context, w *wideRun, ip string) (client, error) {
 
 func (s *statement) fromPostgres(res *pgconn.Result) (answer, error) {
 	a := &heldRows{columns: len(s.columns)}
+	if (s.request == putIfAbsent || s.request == setIfEqual) && res.CommandTag.RowsAffected() == 1 { // this port has no [applied]
+		a.values = applied
+	}
 	for i, text := range slices.Concat(res.Rows...) {
 		var value []byte
 		var err error
-		switch t := s.columns[i%a.columns].Type; {
-		case len(t.Elems) > 0:
+		if t := s.columns[i%a.columns].Type; len(t.Elems) > 0 {
 			value, err = t.FromJSON(text)
-		case t == types.BooleanType:
-			value, err = t.ParseText(strconv.FormatBool(string(text) == "t"))
-		default:
+		} else {
 			value, err = t.ParseText(string(text))
 		}
 		if err != nil {

@@ -1,5 +1,5 @@
 // Package measure has the benchmarks on real processes, which node/bench/DESIGN.md lists. Each runs once, for
-// minutes, and reports its own metrics. Start reading at BenchmarkBatchCost.
+// minutes, and reports its own metrics. Start reading at BenchmarkIdleWithData.
 package measure
 
 import (
