@@ -223,7 +223,11 @@ func (w *wideRun) measure(ctx context.Context, c *wideCase, v *via, d time.Durat
 	if v == viaEmpty {
 		c = &wideCase{name: c.name, table: c.table, do: emptyRequest}
 	}
-	for _, d := range []time.Duration{d / warmShare, d} {
+	lengths := []time.Duration{d / warmShare, d}
+	if w.o.Load.Ops > 0 { // a count has no warm-up
+		lengths = lengths[1:]
+	}
+	for _, d := range lengths {
 		first, ops := w.next[c.table], cmp.Or(w.o.Load.Ops, math.MaxInt64)
 		if c.before != nil {
 			if res, err = w.send(ctx, c.table, c.before, v, stretch{first: first, d: d, ops: ops}); err != nil {

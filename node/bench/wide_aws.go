@@ -13,8 +13,8 @@ import (
 // The requests that S3 and DynamoDB can express. They are not signed, because a node without logins checks no signature.
 var (
 	s3Requests     = []*request{getRow, getMissing, getKeys, putRow, putIfAbsent, deleteRow}
-	dynamoRequests = append([]*request{getTen, getSlice, getReversed, getPages, getCount, getFiltered, setValue, setIfEqual, putFive, putTwenty},
-		s3Requests...)
+	dynamoRequests = append([]*request{getTen, getSlice, getReversed, getPages, getCount, getFiltered,
+		setValue, setIfEqual, putFive, putTwenty}, s3Requests...)
 
 	// createStore creates the bucket or the DynamoDB table that stands for a table.
 	createStore = &request{}
@@ -120,11 +120,13 @@ func dynamoOperation(s *statement, values cells) (operation string, body members
 		keys := []members{{"AttributeName": "p", "KeyType": "HASH"}, {"AttributeName": "c", "KeyType": "RANGE"}}
 		kinds := []members{{"AttributeName": "p", "AttributeType": "N"}, {"AttributeName": "c", "AttributeType": "N"}}
 		n := len(caseRow{table: s.table}.key())
-		return "CreateTable", members{"TableName": table, "BillingMode": "PAY_PER_REQUEST", "KeySchema": keys[:n], "AttributeDefinitions": kinds[:n]}
+		return "CreateTable", members{"TableName": table, "BillingMode": "PAY_PER_REQUEST",
+			"KeySchema": keys[:n], "AttributeDefinitions": kinds[:n]}
 	case putRow:
 		return "PutItem", members{"TableName": table, "Item": itemOf(values, "p", "c", "v")}
 	case putIfAbsent:
-		return "PutItem", members{"TableName": table, "Item": itemOf(values, "p", "c", "v"), "ConditionExpression": "attribute_not_exists(p)"}
+		return "PutItem", members{"TableName": table, "Item": itemOf(values, "p", "c", "v"),
+			"ConditionExpression": "attribute_not_exists(p)"}
 	case setValue, setIfEqual:
 		body = members{"TableName": table, "Key": itemOf(values[1:2], "p"), "UpdateExpression": "SET v = :v",
 			"ExpressionAttributeValues": itemOf(slices.Concat(values[:1], values[2:]), ":v", ":old")}
@@ -135,11 +137,14 @@ func dynamoOperation(s *statement, values cells) (operation string, body members
 	case deleteRow:
 		return "DeleteItem", members{"TableName": table, "Key": itemOf(values, "p", "c")}
 	case putFive:
-		return "TransactWriteItems", members{"TransactItems": each(3, func(it item) any { return members{"Put": members{"TableName": table, "Item": it}} })}
+		puts := each(3, func(it item) any { return members{"Put": members{"TableName": table, "Item": it}} })
+		return "TransactWriteItems", members{"TransactItems": puts}
 	case putTwenty:
-		return "BatchWriteItem", members{"RequestItems": members{table: each(3, func(it item) any { return members{"PutRequest": members{"Item": it}} })}}
+		puts := each(3, func(it item) any { return members{"PutRequest": members{"Item": it}} })
+		return "BatchWriteItem", members{"RequestItems": members{table: puts}}
 	case getTen:
-		return "BatchGetItem", members{"RequestItems": members{table: members{"ConsistentRead": true, "Keys": each(1, func(it item) any { return it })}}}
+		keys := each(1, func(it item) any { return it })
+		return "BatchGetItem", members{"RequestItems": members{table: members{"ConsistentRead": true, "Keys": keys}}}
 	case getSlice:
 		return query(" AND c >= :c", ":c", members{"Limit": sliceSize})
 	case getReversed:
@@ -166,7 +171,8 @@ func askDynamoDB(send web, s *statement, c *call) (answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, body, err = send(http.MethodPost, "/", body, "Content-Type", "application/x-amz-json-1.0", "X-Amz-Target", "DynamoDB_20120810."+operation)
+	_, body, err = send(http.MethodPost, "/", body, "Content-Type", "application/x-amz-json-1.0",
+		"X-Amz-Target", "DynamoDB_20120810."+operation)
 	if err != nil {
 		return nil, err
 	}

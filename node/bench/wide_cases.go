@@ -92,11 +92,13 @@ const (
 
 	rowsSchema        = "CREATE TABLE {t} (p bigint PRIMARY KEY, c bigint, v text)"
 	partitionSchema   = "CREATE TABLE {t} (p bigint, c bigint, v text, PRIMARY KEY (p, c))"
+	staticSchema      = "CREATE TABLE {t} (p bigint, c bigint, v text, s bigint STATIC, PRIMARY KEY (p, c))"
 	collectionsSchema = "CREATE TABLE {t} (p bigint PRIMARY KEY, l list<bigint>, s set<bigint>, m map<bigint, text>)"
 	viewSchema        = rowsSchema + "; CREATE MATERIALIZED VIEW {t}_by_c AS SELECT * FROM {t} " +
 		"WHERE c IS NOT NULL AND p IS NOT NULL PRIMARY KEY (c, p)"
 	indexSchema = "CREATE TABLE {t} (p bigint PRIMARY KEY, c bigint, v text, tag text); " +
 		"CREATE INDEX ON {t} (c) USING 'sai'; CREATE INDEX ON {t} (tag) USING 'sai'"
+	globalSchema        = rowsSchema + "; CREATE INDEX ON {t} (c) USING 'global'"
 	transactionalSchema = rowsSchema + " WITH transactional_mode = 'full'"
 	orderedSchema       = rowsSchema + " WITH ordered = true; ALTER TABLE {t} SPLIT AT VALUES (2500), (5000), (7500)"
 	memorySchema        = rowsSchema + " WITH memory = true AND default_time_to_live = 600"
@@ -114,7 +116,7 @@ var (
 	collectionRows    = &caseTable{name: "collections", schema: collectionsSchema, rows: 4000, fill: putCollections}
 	viewRows          = &caseTable{name: "viewed", schema: viewSchema, rows: 10_000}
 	indexedRows       = &caseTable{name: "indexed", schema: indexSchema, rows: 10_000, fill: putTagged}
-	globalRows        = &caseTable{name: "global", schema: rowsSchema + "; CREATE INDEX ON {t} (c) USING 'global'", rows: 10_000, own: true}
+	globalRows        = &caseTable{name: "global", schema: globalSchema, rows: 10_000, own: true}
 	transactionalRows = &caseTable{name: "transactional", schema: transactionalSchema, rows: 10_000, own: true}
 	orderedRows       = &caseTable{name: "ordered", schema: orderedSchema, rows: 10_000, own: true}
 	memoryRows        = &caseTable{name: "memory", schema: rowsSchema + " WITH memory = true", rows: 10_000, own: true}
@@ -125,7 +127,7 @@ var (
 	newRows          = &caseTable{name: "newrows", schema: rowsSchema, bare: true}
 	newPartitions    = &caseTable{name: "newpartitions", schema: partitionSchema, per: groupRows, bare: true}
 	newLargeValues   = &caseTable{name: "newlarge", schema: rowsSchema, bytes: 100_000, bare: true}
-	newStatics       = &caseTable{name: "newstatics", schema: strings.Replace(partitionSchema, "v text", "v text, s bigint STATIC", 1), per: groupRows}
+	newStatics       = &caseTable{name: "newstatics", schema: staticSchema, per: groupRows}
 	newCollections   = &caseTable{name: "newcollections", schema: collectionsSchema}
 	newCounters      = &caseTable{name: "newcounters", schema: "CREATE TABLE {t} (p bigint PRIMARY KEY, n counter)"}
 	newViewRows      = &caseTable{name: "newviewed", schema: viewSchema}
