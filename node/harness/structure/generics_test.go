@@ -28,7 +28,8 @@ func TestFewPackagesImportTheStore(t *testing.T) {
 	}
 }
 
-// maxRepeats bounds the packages that compile the methods of one generic type.
+// maxRepeats bounds the packages outside the store that compile the methods of one generic type. The store's own packages
+// all reach Pebble's.
 const maxRepeats = 20
 
 // genericMethod matches a symbol that is a method of a generic type. It skips the types of Go's own library, such as
@@ -54,6 +55,7 @@ func TestGenericTypesAreCompiledInFewPackages(t *testing.T) {
 		}
 	}
 	for generic, packages := range compiledIn {
+		packages = slices.DeleteFunc(packages, func(pkg string) bool { return isIn(pkg, "vnodes/storage") })
 		if len(packages) > maxRepeats {
 			t.Errorf("%d packages compile the methods of %s, and at most %d may (CONTRIBUTING.md, \"Build time\"): %v",
 				len(packages), generic, maxRepeats, packages)
