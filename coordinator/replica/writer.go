@@ -262,6 +262,7 @@ func (w *writer) run() {
 			w.write(b)
 		} else {
 			<-w.wake
+			runtime.Gosched() // Requests that are ready to run then join the batch, and share its sync.
 		}
 	}
 }
