@@ -295,3 +295,20 @@ func TestPagesKeepTheirColumns(t *testing.T) {
 	a.must("ALTER TABLE t DROP s")
 	a.refuses(text, res.PageState, "columns changed")
 }
+
+func TestALimitReadsOnlyItsRows(t *testing.T) {
+	c := startSQL(t, 1, 1)[0]
+	c.must("CREATE TABLE wide (k int, c int, PRIMARY KEY (k, c))")
+	c.must("CREATE TABLE ranged (k int PRIMARY KEY, c int) WITH ordered = true")
+	for _, insert := range []string{"wide (k, c) SELECT 1, n", "ranged (k, c) SELECT n, n"} {
+		c.must("INSERT INTO %s FROM generate_series(1, 300) n", insert)
+	}
+	for _, from := range []string{"wide x WHERE k = 1 AND c >= 5", "ranged x WHERE k >= 5"} {
+		if plan := c.must("EXPLAIN ANALYZE SELECT c + 1 FROM %s LIMIT 2 OFFSET 1", from); sizes.Current() == "" && !strings.Contains(plan, ": 3 rows in 1 pages") {
+			t.Errorf("%s:\n%s", from, plan)
+		}
+		if got, want := c.must("SELECT c FROM %s AND c %% 100 = 0 LIMIT 2", from), c.must("VALUES (100), (200)"); got != want {
+			t.Errorf("%s, with a filter: %q, want %q", from, got, want)
+		}
+	}
+}

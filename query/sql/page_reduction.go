@@ -96,6 +96,7 @@ func (b *binder) place(n operators.Node, seen map[*operators.Shared]bool) operat
 		noteDistinctOn(n)
 		limitLocks(n)
 		if n.Count != nil && n.Per == nil && n.IsFixed() {
+			limitFirstPage(n)
 			inIndexOrder(&n.Input, n, End{})
 		}
 	case *operators.Sort:
@@ -122,6 +123,22 @@ func below(n operators.Node) (operators.Node, func(...*eval.Expr) []*eval.Expr) 
 		}
 		return over(out...)
 	}
+}
+
+// limitFirstPage tells a scan of the LIMIT that is right above it.
+func limitFirstPage(l *operators.Limit) {
+	bottom, _ := below(l.Input)
+	if s, ok := bottom.(*Scan); ok && s.Group == nil && s.Best == nil && fault.TopPushdown.Take() {
+		s.limit = l
+	}
+}
+
+// FirstPage returns how many rows may be all that the query needs of the scan, or 0 if that is unknown.
+func (s *Scan) FirstPage(x *eval.Run) int {
+	if s.limit == nil {
+		return 0
+	}
+	return s.limit.Wanted(x)
 }
 
 // bestOfEachPage has a scan or join below ORDER BY … LIMIT give no more rows of a page than can be among the first.

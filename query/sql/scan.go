@@ -34,13 +34,14 @@ type Scan struct {
 	chosen       *Keys                   // the reads for sought, or nil
 	late         []lateCondition
 	sorted       []*sortedIndex
-	inOrder      *InOrder       // above it, or nil
-	lacksExpired string         // why the rollups of expired points cannot stand for them, if the query needs them
-	deleted      bool           // its rows are counted only to be deleted
-	ofDelete     bool           // it finds the rows of a DELETE, and its table has a rollup table
-	aggregated   [][]*eval.Expr // for each aggregate that its rows go into, the conditions on the way there
-	withRollups  bool           // the rollups of its expired points go there too
-	distinctOn   *distinctOn    // nil unless it is above a series table
+	inOrder      *InOrder         // above it, or nil
+	limit        *operators.Limit // that takes its rows as they come, or nil
+	lacksExpired string           // why the rollups of expired points cannot stand for them, if the query needs them
+	deleted      bool             // its rows are counted only to be deleted
+	ofDelete     bool             // it finds the rows of a DELETE, and its table has a rollup table
+	aggregated   [][]*eval.Expr   // for each aggregate that its rows go into, the conditions on the way there
+	withRollups  bool             // the rollups of its expired points go there too
+	distinctOn   *distinctOn      // nil unless it is above a series table
 }
 
 // Selector is a column of a scan, and how CQL asks for it.

@@ -23,7 +23,7 @@ var (
 
 // keyTasks returns the first tasks of reads by key. On a sole node, the few rows that a join looks up share a task, and
 // so pass through the operators as one batch.
-func (q *query) keyTasks(node *sql.Scan, keys *sql.Keys) []task {
+func (q *query) keyTasks(x *eval.Run, node *sql.Scan, keys *sql.Keys) []task {
 	values := keys.Values
 	if keys.WholeKeys && node.Sought() && len(values) > 1 && len(values) <= fewKeys && node.Table.Series == nil &&
 		q.alone() && fault.FewKeys.Take() {
@@ -32,6 +32,9 @@ func (q *query) keyTasks(node *sql.Scan, keys *sql.Keys) []task {
 	list := make([]task, len(values))
 	for i, key := range values {
 		list[i] = task{key: append([][]byte{}, key...), first: keys.First, few: keys.First}
+	}
+	if len(list) == 1 && keys.First == 0 {
+		list[0].few = node.FirstPage(x)
 	}
 	return list
 }

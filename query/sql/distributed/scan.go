@@ -436,7 +436,7 @@ func (q *query) lookupTasks(x *eval.Run, node *sql.Scan, keys *sql.Keys) ([]task
 		eval.Check(err)
 		q.warnings.add(warnings)
 	}
-	return q.keyTasks(node, keys), keys.Restriction
+	return q.keyTasks(x, node, keys), keys.Restriction
 }
 
 // anywhere runs a task on an owner of its range, or the next; at last here, by the coordinator, whose error is the query's.
