@@ -7,14 +7,17 @@ import (
 
 func TestAppendShape(t *testing.T) {
 	for text, want := range map[string]string{
-		"SELECT * FROM t WHERE k = 'it''s' AND c=-1.5 LIMIT 3;":     "SELECT * FROM t WHERE k = ? AND c=? LIMIT 3; | it's, -1.5",
-		"INSERT INTO t (a, b) VALUES (TRUE, 0x01) USING TTL 5":      "INSERT INTO t (a, b) VALUES (?, ?) USING TTL 5 | true, 0x01",
-		"INSERT INTO t (a) VALUES (f(1), {'a': 2}, 1 + 2, null, 3)": "INSERT INTO t (a) VALUES (f(1), {'a': 2}, 1 + 2, null, ?) | 3",
-		"UPDATE t SET n = n + 1, m['a'] = 2 /* = 5 */ WHERE k = 3":  "UPDATE t SET n = n + 1, m['a'] = ? /* = 5 */ WHERE k = ? | 2, 3",
-		"DELETE FROM t WHERE k = 1 AND c = ?":                       "",
-		"DELETE FROM t WHERE k = 1 AND c = :c":                      "",
-		"SELECT * FROM t WHERE k = 1 AND c = 'open":                 "",
-		"ALTER ROLE r WITH PASSWORD = 'secret'":                     "",
+		"SELECT * FROM t WHERE k = 'it''s' AND c=-1.5 LIMIT 3;": "SELECT * FROM t WHERE k = ? AND c=? LIMIT 3; | it's, -1.5",
+		"INSERT INTO t (a, b) VALUES (TRUE, 0x01) USING TTL 5":  "INSERT INTO t (a, b) VALUES (?, ?) USING TTL 5 | true, 0x01",
+		"INSERT INTO t (a) VALUES (now(), null, 3)":             "INSERT INTO t (a) VALUES (now(), null, ?) | 3",
+		"UPDATE t SET n = n + 1 /* = 5 */ WHERE k = 3":          "UPDATE t SET n = n + 1 /* = 5 */ WHERE k = ? | 3",
+		"INSERT INTO t (a, b) VALUES (1, [2])":                  "",
+		"INSERT INTO t (a) VALUES (1) USING TIMESTAMP 2":        "",
+		"UPDATE t SET n = 1 + 2 WHERE k = 3":                    "",
+		"DELETE FROM t WHERE k = 1 AND c = ?":                   "",
+		"DELETE FROM t WHERE k = 1 AND c = :c":                  "",
+		"SELECT * FROM t WHERE k = 1 AND c = 'open":             "",
+		"ALTER ROLE r WITH PASSWORD = 'secret'":                 "",
 	} {
 		shape, constants := AppendShape(nil, nil, text)
 		var got string
