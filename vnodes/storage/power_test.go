@@ -51,7 +51,7 @@ func (p *powerLoss) at(op disk.Op) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	promised := p.mu.Promises.Clone() // before the clone: what is acknowledged meanwhile needn't be in it
+	promised := p.mu.Clone() // before the clone: what is acknowledged meanwhile needn't be in it
 	keep := 0
 	if p.rng.IntN(unsyncedShare) == 0 {
 		keep = p.rng.IntN(101)
@@ -180,7 +180,7 @@ func TestPowerLoss(t *testing.T) {
 		mem, promised = disk.Crashable(), &Promises{Rows: map[string]bool{}, Counters: map[string]int{}, Deleted: map[string]int{}, System: 0}
 		if number%4 != 3 && len(p.mu.crashes) > 0 { // go on from a crash, for up to four rounds
 			c := &p.mu.crashes[rng.IntN(len(p.mu.crashes))]
-			mem, promised = c.FS.CrashClone(vfs.CrashCloneCfg{}), c.Promises.Clone()
+			mem, promised = c.FS.CrashClone(vfs.CrashCloneCfg{}), c.Clone()
 		}
 		for i := range p.mu.crashes {
 			c := &p.mu.crashes[i]

@@ -136,7 +136,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if g.inCheckpoint(name) {
 		return g.createInCheckpoint(name, c)
 	}
-	if strings.HasPrefix(g.FS.PathBase(name), "marker.") {
+	if strings.HasPrefix(g.PathBase(name), "marker.") {
 		return g.createMarker(name, c)
 	}
 	if g.manifestCopy(name) != "" {
@@ -170,7 +170,7 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File, err error) {
 	var dir vfs.File
 	if err = g.change("open the directory of", name, func() (err error) {
-		dir, err = g.OpenDir(g.FS.PathDir(name))
+		dir, err = g.OpenDir(g.PathDir(name))
 		return err
 	}); err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (g *guardFS) createMarker(name string, c vfs.DiskWriteCategory) (f vfs.File
 	if dir == nil {
 		return storefile.BlackHole{}, nil
 	}
-	defer dir.Close()
+	defer func() { _ = dir.Close() }()
 	if err := dir.Sync(); err != nil {
 		return nil, err
 	}

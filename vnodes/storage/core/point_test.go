@@ -61,7 +61,7 @@ func TestAPointReadDoesNotWalkAHotRowsVersions(t *testing.T) {
 // A read that leaves a partition early and ends inside another one goes on between them.
 func TestReadHeadsUntilARow(t *testing.T) {
 	e := OpenTest(t, disk.Crashable())
-	defer e.Close()
+	defer func() { _ = e.Close() }()
 	for _, key := range []string{"a", "b", "c"} {
 		for _, c := range []string{"1", "2", "3"} {
 			Apply(t, e, Insert(TestTable, key, c, 5, "v"))

@@ -41,7 +41,7 @@ func (s *indexTwin) change(t *rapid.T) {
 }
 
 func (s *indexTwin) reopen(t *rapid.T) {
-	s.TwinState.Reopen(t)
+	s.Reopen(t)
 	FailRapid(t, SetIndexes(s.E, s.indexes...))
 }
 
