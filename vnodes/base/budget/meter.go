@@ -33,8 +33,8 @@ const MaxPlanning = 30 * time.Second
 var ErrSlow = errors.New("planning the statement took too long")
 
 // Watch makes the meter stop planning: once ctx has ended or MaxPlanning has passed, Check fails, and so does a charge
-// that reaches the account. A small statement never gets that far, and pays nothing.
-func (m *Meter) Watch(ctx context.Context) { m.watched = ctx }
+// that reaches the account. A small statement never gets that far, and pays nothing. Each call begins a new planning.
+func (m *Meter) Watch(ctx context.Context) { m.watched, m.until = ctx, time.Time{} }
 
 // Check returns the error that ends the meter's work, if there is one. Loops that take time but no memory call it.
 func (m *Meter) Check() error {

@@ -29,5 +29,9 @@ func TestAWatchedMeterStopsPlanning(t *testing.T) {
 		if err := slow.Check(); !errors.Is(err, ErrSlow) || !errors.Is(slow.Charge(1), ErrSlow) {
 			t.Errorf("beyond the limit: %v", err)
 		}
+		slow.Reset()
+		if slow.Watch(t.Context()); slow.Check() != nil {
+			t.Errorf("a later planning: %v", slow.Err())
+		}
 	})
 }
