@@ -26,11 +26,12 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
 
-// This file and growth_cases_test.go use nothing else of the package, so that they also run in older commits:
+// This file and growth_cases_test.go use nothing else of the package, so that they also run alone:
 //
 //	go test -v -run TestGrowthOfCosts node/harness/sim/growth*_test.go
 
@@ -95,6 +96,8 @@ func TestGrowthOfCosts(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 30))
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	fault.KeptPlans.Switch(false) // A short text would be planned once, and a long one in each round.
+	defer fault.KeptPlans.Reset()
 	for _, shape := range dataShapes {
 		t.Run(shape.name, func(t *testing.T) {
 			testscale.Require(t, shape.scale)
