@@ -38,6 +38,7 @@ var flagRules = map[string]flagRule{
 	"shell --set":              {repeat: keepAll},
 	"shell -f":                 {repeat: keepAll},
 
+	"--interfaces":       {repeat: joinValues},
 	"--only":             {repeat: joinValues},
 	"--tls-node-names":   {repeat: joinValues},
 	"changes --streams":  {repeat: joinValues},

@@ -19,7 +19,7 @@ import (
 // withoutNode are the commands that connect to no running node.
 var withoutNode = []string{
 	"start", "demo", "version", "cert", "generate", "backup list", "backup verify", "backup mount",
-	"bench compare", "bench limits", "bench growth", "bench volume", "bench soak", "bench null", "bench report",
+	"bench compare", "bench limits", "bench growth", "bench volume", "bench soak", "bench null", "bench report", "bench wide",
 	"nodetool", // its verbs are commands too
 }
 
