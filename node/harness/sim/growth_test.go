@@ -26,7 +26,7 @@ import (
 	"github.com/nodedb/nodedb/node/config"
 	"github.com/nodedb/nodedb/query"
 	"github.com/nodedb/nodedb/vnodes"
-	"github.com/nodedb/nodedb/vnodes/base/fault"
+	faultpoint "github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 	"github.com/nodedb/nodedb/vnodes/disk"
 )
@@ -96,8 +96,8 @@ func TestGrowthOfCosts(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 30))
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	fault.KeptPlans.Switch(false) // A short text would be planned once, and a long one in each round.
-	defer fault.KeptPlans.Reset()
+	faultpoint.KeptPlans.Switch(false) // A short text would be planned once, and a long one in each round.
+	defer faultpoint.KeptPlans.Reset()
 	for _, shape := range dataShapes {
 		t.Run(shape.name, func(t *testing.T) {
 			testscale.Require(t, shape.scale)
