@@ -22,7 +22,6 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 	app := cli.App{
 		Commands:       []*cli.Command{commands.BackupCommand(program), commands.RestoreCommand(program)},
 		Writer:         out,
-		Metadata:       map[string]any{commands.SharedProcess: true},
 		ExitErrHandler: func(*cli.Context, error) {},
 	}
 	return app.Run(args)

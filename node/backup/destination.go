@@ -30,9 +30,6 @@ func (d Destination) Encrypted(keyFile string) (Destination, error) {
 	return Destination{s}, err
 }
 
-// LowerPriority gives the whole process the lowest priority (on Linux), since it may share its machine with a node.
-func LowerPriority() { yield() }
-
 // TakeOptions say what a backup copies.
 type TakeOptions struct {
 	Tables   []string // KEYSPACE or KEYSPACE.TABLE; nil: all

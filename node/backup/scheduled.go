@@ -56,8 +56,13 @@ func runScheduled(ctx context.Context, c *config.Config, flags ...string) (summa
 		cmd.Env = append(cmd.Env, "NODEDB_CA_KEY="+f.CAKey, "NODEDB_TLS_CA="+f.CA, "NODEDB_TLS_CERT="+f.Cert, "NODEDB_TLS_KEY="+f.Key,
 			"NODEDB_TLS_NODE_NAMES="+strings.Join(f.NodeNames, ","))
 	}
-	out, err := cmd.CombinedOutput()
-	summary = strings.Join(strings.Fields(progressLine.ReplaceAllString(string(out), "")), " ")
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err = cmd.Start(); err == nil {
+		yield(cmd.Process.Pid)
+		err = cmd.Wait()
+	}
+	summary = strings.Join(strings.Fields(progressLine.ReplaceAllString(out.String(), "")), " ")
 	if text := []rune(summary); len(text) > maxSummary {
 		summary = string(text[:maxSummary/2]) + " … " + string(text[len(text)-maxSummary/2:])
 	}

@@ -2,4 +2,4 @@
 
 package backup
 
-func yield() {}
+func yield(int) {}

@@ -108,14 +108,13 @@ func openDestinationAt(c *cli.Context, location string) (backup.Destination, err
 	return d, nil
 }
 
-// prepareTransfer opens the destination, reads --throttle in bytes a second, and lowers the priority of the process.
+// prepareTransfer opens the destination, and reads --throttle in bytes a second.
 func prepareTransfer(c *cli.Context) (backup.Destination, int64, error) {
 	d, err := openDestination(c)
 	if err != nil {
 		return d, 0, err
 	}
 	throttle, err := readThrottle(c)
-	lowerPriority(c)
 	return d, throttle, err
 }
 
@@ -125,12 +124,6 @@ func readThrottle(c *cli.Context) (int64, error) {
 		return 0, usageWithHelp(c, "--throttle: expected 0, or a size of at least 4KiB such as 64MiB, got %q", c.String("throttle"))
 	}
 	return throttle, nil
-}
-
-func lowerPriority(c *cli.Context) {
-	if c.App.Metadata[SharedProcess] != true {
-		backup.LowerPriority()
-	}
 }
 
 func takeBackup(c *cli.Context, n remote.Node) error {

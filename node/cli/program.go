@@ -30,10 +30,6 @@ type Program struct {
 // ThisProcess is the Program of the nodedb binary: WithLogin sets its login, and signals interrupt it.
 func ThisProcess() Program { return Program{Me: &me, Interruptible: interruptible} }
 
-// SharedProcess is a key of cli.App.Metadata. A program that runs commands beside other work in one process sets it to
-// true, and the commands then leave the process's priority alone.
-const SharedProcess = "shared process"
-
 // nodeCommand gives a command the flags that name a node, and an action whose context ends with a signal.
 func (p Program) nodeCommand(cmd *cli.Command, action func(*cli.Context, remote.Node) error) *cli.Command {
 	cmd.Flags = append(cmd.Flags, hostFlag(anyNode),

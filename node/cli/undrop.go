@@ -62,7 +62,6 @@ func undrop(c *cli.Context, n remote.Node) error {
 	if err != nil {
 		return err
 	}
-	lowerPriority(c)
 	s, advice, err := backup.Undrop(c.Context, n, backup.RestoreOptions{
 		ReadOptions: readOptions(c, names, throttle),
 		As:          as, Merge: c.Bool("merge"), Roles: c.Bool("roles"), Command: repeatedCommand(c, n, "undrop"),

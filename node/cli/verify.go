@@ -80,7 +80,6 @@ func verify(c *cli.Context, n remote.Node) error {
 		}
 		o.Archive = &d
 	}
-	// Unlike a backup, it keeps its priority: it has to replay the log faster than the cluster writes it.
 	audit, err := backup.RunAudit(c.Context, n, o)
 	if err == nil {
 		err = printResult(c, audit, func() { printAudit(audit) })

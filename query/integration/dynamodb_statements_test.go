@@ -126,7 +126,6 @@ func TestAMergeHasRecordsOnlyOfTheItemsThatItChanges(t *testing.T) {
 		app := cli.App{
 			Commands:       []*cli.Command{commands.BackupCommand(program), commands.RestoreCommand(program)},
 			Writer:         t.Output(),
-			Metadata:       map[string]any{commands.SharedProcess: true},
 			ExitErrHandler: func(*cli.Context, error) {},
 		}
 		if err := app.Run(append(args, "--host", strings.TrimPrefix(s.URL(), "http://"), destination)); err != nil {

@@ -43,7 +43,7 @@ func (s story) operate(name string, args ...string) (string, error) {
 		Interruptible: func() (context.Context, context.CancelFunc) { return context.WithTimeout(s.t.Context(), time.Hour) },
 	}
 	app := &cli.App{
-		Name: "nodedb", Writer: &out, ErrWriter: &out, Metadata: map[string]any{commands.SharedProcess: true},
+		Name: "nodedb", Writer: &out, ErrWriter: &out,
 		Commands:       []*cli.Command{commands.BackupCommand(p), commands.RestoreCommand(p), commands.ChangesCommand(p), commands.VerifyCommand(p)},
 		ExitErrHandler: func(*cli.Context, error) {},
 	}

@@ -255,7 +255,7 @@ func (r *productRun) command(name string, args ...string) (string, error) {
 		Name: "nodedb", Writer: &out, ErrWriter: &out,
 		Commands: []*cli.Command{commands.BackupCommand(program), commands.RestoreCommand(program),
 			commands.ChangesCommand(program), commands.VerifyCommand(program)},
-		Metadata: map[string]any{commands.SharedProcess: true}, ExitErrHandler: func(*cli.Context, error) {},
+		ExitErrHandler: func(*cli.Context, error) {},
 	}
 	line := append(strings.Fields("nodedb "+name+" --json"), args...)
 	err := app.Run(line)
