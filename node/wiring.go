@@ -340,7 +340,9 @@ func (n *instance) openFailover() *failover.Watcher {
 // ahead only after a day, and it waits while the other nodes' clocks disagree with this one.
 func (n *instance) openRetention() {
 	purger := n.purger.Load()
-	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall}
+	rollups := &retention.Summariser{Engine: n.Engine, Log: n.log, Now: n.Host.Wall, AwaitWrites: func(ctx context.Context) error {
+		return clock.Sleep(ctx, time.Duration(n.cluster.Config().WriteRequestTimeout))
+	}}
 	n.retention.Store(retention.New(retention.Options{
 		BeforeDrop: rollups.BeforeDrop, Ending: rollups.Ending, HasRows: rollups.HasRows,
 		Self: n.cluster.self, Log: n.log, Alive: n.cluster.healthy, Interval: purger.Interval, Logger: n.logger, Metrics: n.metrics,

@@ -41,7 +41,7 @@ func TestTruncatedPointsAreNotSummarised(t *testing.T) {
 		}
 		log := &fixedLog{state: metalog.State{Catalog: catalog}, catchUp: func() { c.must("TRUNCATE t") }}
 		table, _ := catalog.Table("ks", "t")
-		s := retention.Summariser{Engine: c.Engine, Log: log, Now: time.Now}
+		s := retention.Summariser{Engine: c.Engine, Log: log, Now: time.Now, AwaitWrites: context.Context.Err}
 		if s.BeforeDrop(t.Context(), table, math.MinInt64, table.Series.WindowOf(time.Now().UnixMilli())+1) == nil {
 			t.Errorf("with the log ahead: %v, the windows may expire", logIsAhead)
 		}

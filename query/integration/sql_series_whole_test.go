@@ -165,7 +165,7 @@ func TestRollupsLeaveOutStalenessMarks(t *testing.T) {
 
 // withDueHour returns a client whose table t has the series a and b, each with two points in each half of an hour. That
 // hour has just become older than 'keep', so its cut-off is a minute away. The rollup table exists.
-func withDueHour(t *testing.T, afterCutoff bool) (c *sqlClient, at func(minutes int) string, summarise func()) {
+func withDueHour(t *testing.T, afterCutoff bool) (c *sqlClient, at func(minutes int) string, summarise func(inFlight ...string)) {
 	c = startSQL(t, 1, 1)[0]
 	hour := time.Now().UTC().Truncate(time.Hour).Add(-48 * time.Hour)
 	at = func(minutes int) string {
@@ -188,14 +188,21 @@ func withDueHour(t *testing.T, afterCutoff bool) (c *sqlClient, at func(minutes 
 		}
 	}
 	c.must("ALTER TABLE t"+series, keepFrom(60))
-	summariseUpTo := func(end time.Time) {
+	summariseUpTo := func(end time.Time, inFlight ...string) {
 		catalog := c.Engine().Catalog()
 		table, _ := catalog.Table("ks", "t")
-		s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now}
+		arrive := func(context.Context) error {
+			for ; len(inFlight) > 0; inFlight = inFlight[1:] {
+				c.must("%s", inFlight[0])
+			}
+			return nil
+		}
+		s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now, AwaitWrites: arrive}
 		c.noError(s.BeforeDrop(t.Context(), table, table.Series.WindowOf(hour.UnixMilli()), table.Series.WindowOf(end.UnixMilli())))
+		c.noError(arrive(t.Context()))
 	}
 	summariseUpTo(hour)
-	return c, at, func() { summariseUpTo(hour.Add(time.Hour)) }
+	return c, at, func(inFlight ...string) { summariseUpTo(hour.Add(time.Hour), inFlight...) }
 }
 
 // currentLog has the catalog of a client's node.
@@ -207,6 +214,12 @@ type currentLog struct {
 func (l currentLog) State() *metalog.State { return &metalog.State{Catalog: l.c.Engine().Catalog()} }
 
 func (currentLog) CatchUp(context.Context) error { return nil }
+
+func TestADeleteInFlightLeavesNoRollup(t *testing.T) {
+	c, _, summarise := withDueHour(t, true)
+	summarise(fmt.Sprintf("DELETE FROM t USING TIMESTAMP %d WHERE tags = {'host': 'a'}", time.Now().UnixMicro()))
+	c.gives("SELECT sum(at_count) FROM t_30m", "4")
+}
 
 func TestDeleteBetweenASummaryAndItsCutoff(t *testing.T) {
 	for _, afterCutoff := range []bool{true, false} {

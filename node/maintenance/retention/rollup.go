@@ -45,6 +45,8 @@ type Summariser struct {
 		CatchUp(context.Context) error
 	}
 	Now func() time.Time
+	// AwaitWrites returns once the writes that have their timestamps by now have succeeded or timed out.
+	AwaitWrites func(context.Context) error
 }
 
 // summary is a column of a rollup table.
@@ -166,6 +168,11 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	if err != nil {
 		return fmt.Errorf("rollup table %s: %w", t.CompanionName(), err)
 	}
+	// A DELETE with a later timestamp removes the summary. One with an earlier timestamp must have removed the points.
+	written := s.Now().UnixMicro()
+	if err := s.AwaitWrites(ctx); err != nil {
+		return err
+	}
 	oldest, _ := rollups.Series.PointRange(s.Now().Add(closedFor))
 	first, end := max(t.Series.WindowStart(from), oldest), t.Series.WindowStart(to)
 	at := quote(t.Clustering[0].Name)
@@ -181,7 +188,6 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 		}
 		window := t.Series.WindowOf(types.Int64(found))
 		first = t.Series.WindowStart(window + 1)
-		written := s.Now().UnixMicro()
 		for columns := range slices.Chunk(summarised(t), fieldsAQuery) {
 			list := summariesOfAll(t, columns)
 			err := s.summarise(ctx, t, window, list, written)
