@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/nodedb/nodedb/query/sql/eval"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
@@ -24,6 +25,18 @@ func (s *Scan) KeysMetIfEmpty() (keys []Selector) {
 		}
 	}
 	return keys
+}
+
+// mayBeNull reports whether a column of the key may be NULL in a row that meets the scan's conditions.
+func (s *Scan) mayBeNull(x *eval.Run, c *schema.Column) bool {
+	// A table that has or had COMPACT STORAGE may lack the values of all clustering columns but the first.
+	if s.Table.SQL || c.Kind != schema.Clustering || c.Position == 0 && (c.Type.IsText() || c.Type.Kind == types.Blob) {
+		return false
+	}
+	return !slices.ContainsFunc([]string{"=", "<", "<=", ">", ">="}, func(op string) bool {
+		_, compared := s.valuesOf(x, c, op)
+		return compared
+	})
 }
 
 // boundsOnlyAbove reports whether a column has conditions, and all of them are <, <= or <> with a constant.

@@ -42,7 +42,7 @@ func (s *Scan) byKeyRange(x *eval.Run) *Keys {
 
 // addOrder has a read end after the rows of s.Best, if it can have their order. The first columns of the key have one value.
 func (s *Scan) addOrder(x *eval.Run, k *Keys, fixed int) {
-	if order := s.keyOrder(fixed); order != nil && len(k.Values) == 1 {
+	if order := s.keyOrder(x, fixed); order != nil && len(k.Values) == 1 {
 		if wanted := s.Best.Top.Wanted(x); wanted < math.MaxInt32 {
 			k.Order, k.First = order, max(wanted, 1)
 		}
@@ -102,7 +102,7 @@ func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 
 // keyOrder returns the ORDER BY of CQL that gives the rows in the order of s.Best, or nil if there is none. The first
 // columns of the key have one value.
-func (s *Scan) keyOrder(fixed int) (terms []cql.Ordering) {
+func (s *Scan) keyOrder(x *eval.Run, fixed int) (terms []cql.Ordering) {
 	if s.Best == nil || s.Group != nil || s.Best.Top.Ties != nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (s *Scan) keyOrder(fixed int) (terms []cql.Ordering) {
 		if at >= 0 && at < next {
 			continue
 		}
-		if at != next {
+		if at != next || o.NullsFirst == o.Desc && s.mayBeNull(x, key[at]) { // CQL has NULL before all values
 			return nil
 		}
 		part := &directions[key[at].Kind]

@@ -28,7 +28,7 @@ func (b *binder) oneRow() *OneRow {
 	}
 	s, columns := b.Scans[0], slices.Clone(b.Columns)
 	t := s.Table
-	if !t.SQL || t.Virtual || t.View != nil || t.Series != nil || t.Masked() || len(t.Statics) > 0 || s.Past != nil || s.Group != nil ||
+	if t.Virtual || t.View != nil || t.Series != nil || t.Masked() || len(t.Statics) > 0 || s.Past != nil || s.Group != nil ||
 		len(s.Where) != len(t.Key()) || !onlySelects(b.Root, columns) {
 		return nil
 	}

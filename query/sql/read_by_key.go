@@ -235,7 +235,7 @@ func (s *Scan) byKey(x *eval.Run) (k *Keys, fixed int) {
 		restricted++
 	}
 	k.WholeKeys, k.ListsRows = fixed == len(s.Table.Key()), restricted == len(s.Table.Key())
-	if !k.WholeKeys && dialect.SortedIndexes.On(s.Table) {
+	if t := s.Table; !k.WholeKeys && (dialect.SortedIndexes.On(t) || t.Series == nil) { // see SeriesRead
 		s.addOrder(x, k, fixed)
 	}
 	return k, fixed

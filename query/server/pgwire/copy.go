@@ -93,7 +93,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 		return nil, err
 	}
 	format, _ := copyFormat(o)
-	style := c.textStyle()
+	style, oids := c.textStyle(), oidsOf(columns)
 	fields, mark, message := make([][]byte, len(columns)), c.message.Used(), &pgproto3.CopyData{}
 	var work sched.Estimate
 	cost := sched.FormatCost(res.RowCount, len(res.Rows))
@@ -109,7 +109,7 @@ func (c *conn) copyRows(res *query.Result, o *copyformat.Options, pending []byte
 			return nil, err
 		}
 		for j, v := range columns {
-			if fields[j], err = encodeIn(v, i, format, style); err != nil {
+			if fields[j], err = encodeAs(v, i, oids[j], format, style); err != nil {
 				return nil, err
 			}
 		}

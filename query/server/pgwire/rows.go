@@ -117,7 +117,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 		return err
 	}
 	row := &pgproto3.DataRow{Values: make([][]byte, len(columns))}
-	mark, style := c.message.Used(), c.textStyle()
+	mark, style, oids := c.message.Used(), c.textStyle(), oidsOf(columns)
 	var work sched.Estimate
 	cost := sched.FormatCost(res.RowCount, len(res.Rows))
 	for i := range res.RowCount {
@@ -132,7 +132,7 @@ func (c *conn) sendRows(p *portal, res *query.Result) error {
 			return err
 		}
 		for j, v := range columns {
-			if row.Values[j], err = encodeIn(v, i, formatOf(p.formats, j), style); err != nil {
+			if row.Values[j], err = encodeAs(v, i, oids[j], formatOf(p.formats, j), style); err != nil {
 				return err
 			}
 		}

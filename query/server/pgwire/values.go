@@ -23,6 +23,14 @@ import (
 
 func oidOf(t *types.Type) uint32 { return sql.PostgresTypeOf(t).OID }
 
+func oidsOf(columns []*eval.Vector) []uint32 {
+	oids := make([]uint32, len(columns))
+	for i, v := range columns {
+		oids[i] = oidOf(v.Type)
+	}
+	return oids
+}
+
 // hintOf is the type of a parameter; nil: that of its place, as of a text in quotes.
 func hintOf(oid uint32) *types.Type {
 	if oid == pgtype.JSONOID || sql.ElementOID(oid) != 0 { // json also stands for collections
@@ -68,10 +76,14 @@ func (c *conn) Caution(warning string) {
 }
 
 func encodeIn(v *eval.Vector, i int, format int16, style textStyle) ([]byte, error) {
+	return encodeAs(v, i, oidOf(v.Type), format, style)
+}
+
+// encodeAs is encodeIn for a caller that has looked up the OID of the vector's type.
+func encodeAs(v *eval.Vector, i int, oid uint32, format int16, style textStyle) ([]byte, error) {
 	if v.Null[i] {
 		return nil, nil
 	}
-	oid := oidOf(v.Type)
 	if b := encodeCatalogValue(v, i, oid, format); b != nil {
 		return b, nil
 	}

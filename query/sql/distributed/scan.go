@@ -537,12 +537,17 @@ type page struct {
 	release func() // if not nil, it may be called when rows is no longer used
 }
 
+// fewPoints of a LIMIT are read as rows in less time than a page of chunks.
+const fewPoints = 256
+
 // page reads a task's rows at the query's consistency level.
 func (s *scan) page(ctx context.Context, t *task) page {
 	var p page
 	cached := false
 	if s.node.Table.Series != nil {
-		p, cached = s.seriesPage(ctx, t)
+		if limited := t.few > 0 && t.first == 0 && t.After == nil && t.few < fewPoints; !limited {
+			p, cached = s.seriesPage(ctx, t)
+		}
 	} else if t.key == nil && !t.resumed {
 		var why rowOrigin
 		if p, why = s.cachedPage(ctx, t); why != fromCache {
