@@ -3,6 +3,7 @@ package s3
 import (
 	"cmp"
 	"encoding/base64"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -14,6 +15,8 @@ const (
 	storageClass = "STANDARD"
 	// listedBytes is the memory that a listing takes for each entry, if its key is long.
 	listedBytes = 8 * objectstore.MaxKey
+	// usualListedBytes is the size of an entry's XML, if its key is short.
+	usualListedBytes = 320
 )
 
 // page is what the four listings have in common.
@@ -72,30 +75,32 @@ func (r *request) list(limit, after, afterID string) (p page, err error) {
 	return p, nil
 }
 
-type listedObject struct {
-	Key                             name
-	VersionID                       string `xml:"VersionId,omitempty"`
-	IsLatest                        bool   `xml:",omitempty"`
-	LastModified, ETag              string
-	ChecksumAlgorithm, ChecksumType string `xml:",omitempty"`
-	Size                            int64
-	Owner                           *owner
-	StorageClass                    string
-}
-
-func (p *page) objects(withOwner bool) []listedObject {
-	objects := make([]listedObject, len(p.listing.Records))
-	for i, r := range p.listing.Records {
+// objects returns the XML of a listing's objects, each as an element Contents or Version. Reflection in encoding/xml
+// would take longer than reading them.
+func (p *page) objects(tag string, withOwner bool) []byte {
+	out := make([]byte, 0, len(p.listing.Records)*usualListedBytes)
+	for _, r := range p.listing.Records {
+		out = appendElement(append(append(append(out, '<'), tag...), '>'), "Key", p.encode(r.Key))
+		if tag == "Version" {
+			out = append(out, "<VersionId>null</VersionId><IsLatest>true</IsLatest>"...)
+		}
+		out = appendElement(appendElement(out, "LastModified", name(timestamp(r.Modified))), "ETag", legal(quoted(r.ETag)))
 		sum := checksumOf(r)
-		objects[i] = listedObject{
-			Key: p.encode(r.Key), LastModified: timestamp(r.Modified), ETag: quoted(r.ETag), Size: r.Size,
-			ChecksumAlgorithm: sum.algorithmName(), ChecksumType: sum.kind, StorageClass: storageClass,
+		if algorithm := sum.algorithmName(); algorithm != "" {
+			out = appendElement(out, "ChecksumAlgorithm", name(algorithm))
 		}
+		if sum.kind != "" {
+			out = appendElement(out, "ChecksumType", legal(sum.kind))
+		}
+		out = appendElement(out, "Size", name(strconv.FormatInt(r.Size, 10)))
 		if withOwner {
-			objects[i].Owner = ownerOf(r.Writer)
+			by := ownerOf(r.Writer)
+			out = appendElement(append(out, "<Owner>"...), "ID", legal(by.ID))
+			out = append(appendElement(out, "DisplayName", legal(by.DisplayName)), "</Owner>"...)
 		}
+		out = appendEnd(appendElement(out, "StorageClass", storageClass), tag)
 	}
-	return objects
+	return out
 }
 
 func (r *request) listObjects() error {
@@ -113,8 +118,8 @@ func (r *request) listObjects() error {
 		NextMarker name `xml:",omitempty"`
 		MaxKeys    int
 		page
-		Contents []listedObject
-	}{r.bucketName, p.encode(marker), p.encode(p.listing.Last), p.limit, p, p.objects(true)})
+		Objects []byte `xml:",innerxml"`
+	}{r.bucketName, p.encode(marker), p.encode(p.listing.Last), p.limit, p, p.objects("Contents", true)})
 }
 
 func (r *request) listObjectsV2() error {
@@ -141,10 +146,10 @@ func (r *request) listObjectsV2() error {
 		NextContinuationToken string `xml:",omitempty"`
 		KeyCount, MaxKeys     int
 		page
-		Contents []listedObject
+		Objects []byte `xml:",innerxml"`
 	}{
 		r.bucketName, p.encode(startAfter), token, base64.RawURLEncoding.EncodeToString([]byte(p.listing.Last)),
-		len(p.listing.Records) + len(p.listing.Prefixes), p.limit, p, p.objects(r.query.Get("fetch-owner") == "true"),
+		len(p.listing.Records) + len(p.listing.Prefixes), p.limit, p, p.objects("Contents", r.query.Get("fetch-owner") == "true"),
 	})
 }
 
@@ -155,10 +160,7 @@ func (r *request) listVersions() error {
 	if err != nil {
 		return err
 	}
-	versions, next := p.objects(true), ""
-	for i := range versions {
-		versions[i].VersionID, versions[i].IsLatest = "null", true
-	}
+	versions, next := p.objects("Version", true), ""
 	if p.IsTruncated {
 		next = "null"
 	}
@@ -170,7 +172,7 @@ func (r *request) listVersions() error {
 		NextVersion   string `xml:"NextVersionIdMarker,omitempty"`
 		MaxKeys       int
 		page
-		Version []listedObject
+		Objects []byte `xml:",innerxml"`
 	}{r.bucketName, p.encode(marker), r.query.Get("version-id-marker"), p.encode(p.listing.Last), next, p.limit, p, versions})
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -106,6 +107,38 @@ func TestKeysStayTextInXML(t *testing.T) {
 	if want := "<A><Key>&#x3C;/Key&#x3E;&#x26;&#xD;&#x1;é</Key></A>"; err != nil || string(got) != want {
 		t.Errorf("got %s, %v", got, err)
 	}
+}
+
+func TestListedObjectsReadLikeMarshalledOnes(t *testing.T) {
+	type object struct {
+		VersionID                                                                              string `xml:"VersionId"`
+		Key, IsLatest, LastModified, ETag, ChecksumAlgorithm, ChecksumType, Size, StorageClass string
+		Owner                                                                                  *owner
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		r := &objectstore.Record{
+			Key:  string(legal(rapid.String().Draw(t, "key"))),
+			ETag: rapid.String().Draw(t, "etag"), Size: rapid.Int64().Draw(t, "size"), Modified: time.UnixMilli(1234),
+		}
+		r.Writer = rapid.String().Draw(t, "writer")
+		plain := object{Key: r.Key, LastModified: "1970-01-01T00:00:01.234Z", ETag: quoted(r.ETag), Size: fmt.Sprint(r.Size), StorageClass: "STANDARD"}
+		tag := rapid.SampledFrom([]string{"Contents", "Version"}).Draw(t, "tag")
+		if tag == "Version" {
+			plain.VersionID, plain.IsLatest = "null", "true"
+		}
+		if rapid.Bool().Draw(t, "checksum") {
+			r.Checksum, plain.ChecksumAlgorithm, plain.ChecksumType = "CRC32:COMPOSITE:AAAAAA==", "CRC32", "COMPOSITE"
+		}
+		if rapid.Bool().Draw(t, "owner") {
+			plain.Owner = ownerOf(r.Writer)
+		}
+		written := (&page{listing: &objectstore.Listing{Records: []*objectstore.Record{r}}}).objects(tag, plain.Owner != nil)
+		marshalled, err := xml.Marshal(plain)
+		var got, want object
+		if err = errors.Join(err, xml.Unmarshal(written, &got), xml.Unmarshal(marshalled, &want)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s reads as %+v, %v; want %+v", written, got, err, want)
+		}
+	})
 }
 
 func TestEverySignatureFailureHasACode(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -33,19 +34,40 @@ func illegalInXML(c rune) bool {
 	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || c == 0xFFFE || c == 0xFFFF
 }
 
+// legal replaces the characters that XML 1.0 lacks, as encoding/xml does.
+func legal(text string) name {
+	return name(strings.Map(func(c rune) rune {
+		if illegalInXML(c) {
+			return utf8.RuneError
+		}
+		return c
+	}, text))
+}
+
 // MarshalXML implements xml.Marshaler.
 func (n name) MarshalXML(e *xml.Encoder, start xml.StartElement) error {
-	var escaped strings.Builder
+	return e.EncodeElement(struct {
+		Text []byte `xml:",innerxml"`
+	}{n.append(nil)}, start)
+}
+
+func (n name) append(out []byte) []byte {
 	for _, c := range n {
 		if c < ' ' || c == '<' || c == '>' || c == '&' || illegalInXML(c) {
-			fmt.Fprintf(&escaped, "&#x%X;", c)
+			out = fmt.Appendf(out, "&#x%X;", c)
 		} else {
-			escaped.WriteRune(c)
+			out = utf8.AppendRune(out, c)
 		}
 	}
-	return e.EncodeElement(struct {
-		Text string `xml:",innerxml"`
-	}{escaped.String()}, start)
+	return out
+}
+
+func appendElement(out []byte, tag string, text name) []byte {
+	return appendEnd(text.append(append(append(append(out, '<'), tag...), '>')), tag)
+}
+
+func appendEnd(out []byte, tag string) []byte {
+	return append(append(append(out, "</"...), tag...), '>')
 }
 
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
