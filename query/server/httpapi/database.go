@@ -99,7 +99,7 @@ func (d *databaseRequest) add(m *budget.Meter, text string, params json.RawMessa
 }
 
 func textFromJSON(m *budget.Meter, t *types.Type, item json.RawMessage) ([]byte, error) {
-	if err := m.Charge(bodyCopies*len(item) + itemBytes*countOutsideStrings(item, ",")); err != nil {
+	if err := m.Charge(bodyCopies*len(item) + itemBytes*commasOutsideStrings(item)); err != nil {
 		return nil, err
 	}
 	return pgtext.FromJSON(sql.PostgresTypeOf(t).Name, item)

@@ -43,18 +43,16 @@ func (r meteredReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// countOutsideStrings counts the bytes of a JSON text that are among some and not inside a string.
-func countOutsideStrings(text []byte, among string) (n int) {
-	quoted := false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '"':
-			quoted = !quoted
-		case quoted && c == '\\':
-			i++
-		case !quoted && bytes.IndexByte([]byte(among), c) >= 0:
-			n++
+// commasOutsideStrings counts the separators of a JSON text, which need not be valid.
+func commasOutsideStrings(text []byte) (n int) {
+	for quoted := false; len(text) > 0; {
+		var part []byte
+		part, text, _ = bytes.Cut(text, []byte(`"`))
+		if !quoted {
+			n += bytes.Count(part, []byte(","))
 		}
+		escapes := len(part) - len(bytes.TrimRight(part, `\`))
+		quoted = !quoted || escapes%2 == 1
 	}
 	return n
 }

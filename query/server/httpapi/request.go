@@ -89,7 +89,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request, v any) *Problem {
 	var p *Problem
 	if acceptsText && isStatement(r, body) {
 		asked.CQL, p = readStatement(r, body)
-	} else if p = charge(m, itemBytes*countOutsideStrings(body, ",")); p == nil {
+	} else if p = charge(m, itemBytes*commasOutsideStrings(body)); p == nil {
 		p = cmp.Or(checkContentType(r, false), decode(body, v))
 	}
 	if p == nil && r.URL.RawQuery != "" {
