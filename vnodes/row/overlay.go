@@ -2,6 +2,7 @@ package row
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 )
 
@@ -59,6 +60,45 @@ func (x *Index) appendOverlaid(dst []byte, v View, y *Index, time uint64, bodies
 		putEnd(dst[ends:], width, i, len(dst)-start)
 	}
 	return dst
+}
+
+// AppendWith appends the row with one more live cell, which has its MaxTimestamp. It is Merge without decoding a cell.
+// REQUIRES: the row has cells, and all their columns are below the new one's.
+func (v View) AppendWith(dst []byte, column ColumnID, value []byte) []byte {
+	var x Index
+	x.Reset(v)
+	var attr byte
+	time := make([]byte, 0, binary.MaxVarintLen64)
+	if newest := x.MaxTimestamp(); newest != x.base {
+		attr, time = attrTime, binary.AppendUvarint(time, zigzag(newest-x.base))
+	}
+	bodies := len(x.bodies) + len(time) + len(value)
+	flags := x.flags&^widthMask | offsetWidth(bodies)
+	if column > math.MaxUint8 {
+		flags |= flagWide
+	}
+	head := 2 + uvarintLen(uint64(x.n))
+	dst = binary.AppendUvarint(append(dst, rowVersion, flags), uint64(x.n+1))
+	dst = append(dst, v[head:head+headBytes(x.flags, uint64(x.n))]...)
+	for i := range x.n + 1 {
+		c := column
+		if i < x.n {
+			c = x.Column(i)
+		}
+		if dst = append(dst, byte(c)); flags&flagWide != 0 {
+			dst = append(dst, byte(c>>8))
+		}
+	}
+	ends, width := len(dst), flags&widthMask>>widthShift
+	dst = append(dst, make([]byte, (x.n+1)<<width)...)
+	for i := range x.n {
+		putEnd(dst[ends:], width, i, x.end(i))
+	}
+	putEnd(dst[ends:], width, x.n, bodies)
+	if x.attrs != nil { // as it is if the timestamps differ
+		dst = append(append(dst, x.attrs...), attr)
+	}
+	return append(append(append(dst, x.bodies...), time...), value...)
 }
 
 // putEnd writes where the body of cell i ends into the table of ends.

@@ -55,3 +55,32 @@ func TestOverlay(t *testing.T) {
 		t.Error("no draw took the short way")
 	}
 }
+
+func TestAppendWithIsAMerge(t *testing.T) {
+	sizes := rapid.SampledFrom([]int{0, 10, 240, 65_500})
+	rapid.Check(t, func(t *rapid.T) {
+		var b Builder
+		if rapid.Bool().Draw(t, "deleted") {
+			b.Delete(1)
+		}
+		columns := ColumnID(rapid.SampledFrom([]int{1, 3, 127, 300}).Draw(t, "columns"))
+		for column := range columns {
+			b.Add(Cell{Column: column, Timestamp: 2})
+		}
+		for range rapid.IntRange(0, 3).Draw(t, "others") {
+			c := Cell{
+				Column: ColumnID(rapid.IntRange(0, int(columns)-1).Draw(t, "column")), Timestamp: drawTimestamp.Draw(t, "timestamp"),
+				Kind: rapid.SampledFrom([]Kind{Live, Tombstone}).Draw(t, "kind"), Value: make([]byte, sizes.Draw(t, "size")),
+				Expiry: rapid.Int64Range(0, 2).Draw(t, "expiry"), Path: rapid.SliceOfN(rapid.Byte(), 0, 1).Draw(t, "path"),
+			}
+			b.Add(c)
+		}
+		v := View(b.Append(nil))
+		last := Cell{Column: rapid.SampledFrom([]ColumnID{columns, 65535}).Draw(t, "last"), Timestamp: v.MaxTimestamp()}
+		last.Value = bytes.Repeat([]byte("v"), sizes.Draw(t, "value"))
+		b.Add(last)
+		if got, want := v.AppendWith([]byte("x"), last.Column, last.Value), b.Append([]byte("x")); !bytes.Equal(got, want) {
+			t.Fatalf("%swant\n%s", viewString(got[1:]), viewString(want[1:]))
+		}
+	})
+}

@@ -94,10 +94,8 @@ type viewReader struct {
 	prefix []byte // of the page's last partition
 	work   int
 	steps  sched.Steps
-	origin row.Builder
 	merged []byte
 	place  []byte       // scratch
-	cell   []byte       // likewise
 	began  doubt.Moment // before the snapshot
 
 	allowance Allowance
@@ -244,14 +242,11 @@ func (v *viewReader) take(key, origin []byte) error {
 		v.prefix = append(v.prefix[:0], key[:n]...)
 		v.page.Partition(at.Token, at.Key, nil)
 	}
-	v.origin.Reset()
 	v.place = r.At.Append(v.place[:0])
-	v.origin.Add(row.Cell{Column: storeapi.OriginColumn, Timestamp: cells.MaxTimestamp(), Value: v.place})
-	v.cell = v.origin.Append(v.cell[:0])
-	v.merged, err = row.Merge(v.merged[:0], cells, v.cell)
+	v.merged = cells.AppendWith(v.merged[:0], storeapi.OriginColumn, v.place) // a row with a place has cells
 	v.page.Row(at.Clustering, v.merged)
 	v.found.found++
-	return err
+	return nil
 }
 
 // readRow gives the located row as the snapshot has it, until the next read. While the row's slot has no write, the

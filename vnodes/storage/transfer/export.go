@@ -160,6 +160,9 @@ func sortedTable(file []byte) ([]byte, error) {
 	return file[:n], nil
 }
 
+// pooledBlocks is how many blocks an iterator holds: two of the index, and one of rows before and after decompression.
+const pooledBlocks = 4
+
 // eachOperand walks over an sstable that holds merge operands and nothing else. Key and value are valid during the call.
 func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
 	r, err := sstable.NewMemReader(table, sstable.ReaderOptions{Comparer: keys.Comparer, Merger: keys.Merger, KeySchemas: sortedSchemas})
@@ -170,7 +173,13 @@ func eachOperand(table []byte, each func(key, value []byte) error) (err error) {
 	if r.Attributes.Intersects(sstable.AttributeRangeDels | sstable.AttributeRangeKeySets | sstable.AttributeRangeKeyUnsets | sstable.AttributeRangeKeyDels | sstable.AttributeBlobValues) {
 		return errors.New("it contains data other than rows")
 	}
-	it, err := r.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	var pool block.BufferPool // or each block is allocated anew
+	pool.Init(pooledBlocks)
+	defer pool.Release()
+	it, err := r.NewPointIter(context.Background(), sstable.IterOptions{
+		Env: sstable.ReadEnv{Block: block.ReadEnv{BufferPool: &pool}}, FilterBlockSizeLimit: sstable.NeverUseFilterBlock,
+		ReaderProvider: sstable.MakeTrivialReaderProvider(r), BlobContext: sstable.AssertNoBlobHandles,
+	})
 	if err != nil {
 		return err
 	}
