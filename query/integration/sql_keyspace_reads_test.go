@@ -13,29 +13,31 @@ func TestTheFirstRowsOfAKeyspacesPartition(t *testing.T) {
 	c := startSQL(t, 1, 1)[0]
 	for table, options := range map[string]string{
 		"up": "", "down": " WITH CLUSTERING ORDER BY (c DESC, d ASC)", "whole": " WITH transactional_mode = 'full'",
-		"compact": " WITH COMPACT STORAGE",
+		"compact": " WITH COMPACT STORAGE", "compact_down": " WITH COMPACT STORAGE AND CLUSTERING ORDER BY (c DESC, d DESC)",
+		"kept": " WITH history = '1d'",
 	} {
 		c.must("CREATE TABLE %s (k int, c int, d text, v int, PRIMARY KEY (k, c, d))%s", table, options)
 		c.must("INSERT INTO %s (k, c, d, v) SELECT 1, n / 2 - 20, repeat('x', n %% 2), n FROM generate_series(1, 300) n", table)
 		c.must("INSERT INTO %s (k, c, d, v) VALUES (1, blobAsInt(0x), 'empty', 0)", table)
 	}
 	c.must("INSERT INTO compact (k, c, v) VALUES (1, 7, -1)")
+	c.must("INSERT INTO compact_down (k, c, v) VALUES (1, 7, -1)")
 	c.must("ALTER TABLE compact DROP COMPACT STORAGE")
 	c.must("CREATE TABLE named (k int, name text, more text, v int, PRIMARY KEY (k, name, more)) WITH COMPACT STORAGE")
 	c.must("INSERT INTO named (k, name, v) SELECT 1, repeat('x', n), n FROM generate_series(1, 9) n")
 	c.refuses("INSERT INTO named (k, v) VALUES (1, 1)", nil, "name")
 	c.must("CREATE MATERIALIZED VIEW seen AS SELECT * FROM up WHERE k IS NOT NULL AND c IS NOT NULL AND d IS NOT NULL " +
 		"AND v IS NOT NULL PRIMARY KEY (k, c, d, v)")
-	for _, table := range []string{"up", "down", "whole", "compact", "seen"} {
+	for _, table := range []string{"up", "down", "whole", "compact", "compact_down", "seen", "kept FOR SYSTEM_TIME ALL"} {
 		for _, where := range []string{"", "AND c > -5", "AND c <= 90 AND c IS NOT NULL", "AND c IN (3, 4, 5)", "AND c = 7", "AND v % 50 = 0"} {
 			for _, order := range []string{
 				"c, d", "c DESC, d DESC", "c DESC, d", "c, d DESC", "c NULLS FIRST, d", "c DESC NULLS LAST, d DESC",
-				"c NULLS FIRST, d DESC", "c DESC NULLS LAST, d",
+				"c NULLS FIRST, d DESC", "c DESC NULLS LAST, d", "c NULLS FIRST, d NULLS FIRST", "c DESC NULLS LAST, d DESC NULLS LAST",
 			} {
 				text := fmt.Sprintf("SELECT c, d, v FROM %s x WHERE k = 1 %s ORDER BY %s", table, where, order)
 				all := strings.Split(c.must("%s", text), "\n")
-				if got, want := c.must("%s LIMIT 3", text), strings.Join(all[:min(3, len(all))], "\n"); got != want {
-					t.Errorf("%s LIMIT 3:\n%s\nwant\n%s", text, got, want)
+				if got, want := c.must("%s LIMIT 2", text), strings.Join(all[:min(2, len(all))], "\n"); got != want {
+					t.Errorf("%s LIMIT 2:\n%s\nwant\n%s", text, got, want)
 				}
 			}
 		}

@@ -103,7 +103,7 @@ func (s *Scan) addUUIDRange(x *eval.Run, k *Keys, c *schema.Column) {
 // keyOrder returns the ORDER BY of CQL that gives the rows in the order of s.Best, or nil if there is none. The first
 // columns of the key have one value.
 func (s *Scan) keyOrder(x *eval.Run, fixed int) (terms []cql.Ordering) {
-	if s.Best == nil || s.Group != nil || s.Best.Top.Ties != nil {
+	if s.Best == nil || s.Group != nil || s.Best.Top.Ties != nil || s.Past != nil && s.Past.versions {
 		return nil
 	}
 	key := s.Table.PartitionKey
@@ -123,7 +123,11 @@ func (s *Scan) keyOrder(x *eval.Run, fixed int) (terms []cql.Ordering) {
 		if at >= 0 && at < next {
 			continue
 		}
-		if at != next || o.NullsFirst == o.Desc && s.mayBeNull(x, key[at]) { // CQL has NULL before all values
+		if at != next {
+			return nil
+		}
+		// A zero-length value is the least, but a missing one is stored first, also in a descending column.
+		if c := key[at]; (o.NullsFirst == o.Desc || c.Desc && c.Position > 0) && s.mayBeNull(x, c) {
 			return nil
 		}
 		part := &directions[key[at].Kind]
