@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,4 +48,24 @@ func TestTruncatedPointsAreNotSummarised(t *testing.T) {
 		}
 		c.gives("SELECT count(*) FROM t_1h", "0")
 	}
+}
+
+func TestADeleteFailsIfItsPointsExpireMeanwhile(t *testing.T) {
+	c := startSQL(t, 1, 1)[0]
+	point := time.Now().Add(-5 * 24 * time.Hour)
+	c.must("CREATE TABLE t (k int, at timestamp, v int, PRIMARY KEY (k, at)) " +
+		"WITH series = {'keep': '30d', 'window': '1d', 'rollup': '1h', 'keep_rollup': '365d'}")
+	c.must("INSERT INTO t (k, at, v) VALUES (1, %d, 1)", point.UnixMilli())
+	runner := c.Engine().SQL()
+	stored, other := runner.Stored, *c
+	var scanned atomic.Bool
+	runner.Stored = func() *schema.Catalog { // The first caller is the scan, which has just found the point.
+		catalog := stored()
+		if !scanned.Swap(true) {
+			other.expireBefore(point)
+		}
+		return catalog
+	}
+	c.must("SET language = 'sql'")
+	c.refuses("DELETE FROM t WHERE k = 1 AND v > 0", nil, "have expired while they were deleted")
 }

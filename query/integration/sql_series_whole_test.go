@@ -191,13 +191,14 @@ func withDueHour(t *testing.T, afterCutoff bool) (c *sqlClient, at func(minutes 
 	summariseUpTo := func(end time.Time, inFlight ...string) {
 		catalog := c.Engine().Catalog()
 		table, _ := catalog.Table("ks", "t")
+		ahead := func() time.Time { return time.Now().Add(time.Duration(len(inFlight)) * 30 * time.Second) } // so those are older
 		arrive := func(context.Context) error {
 			for ; len(inFlight) > 0; inFlight = inFlight[1:] {
 				c.must("%s", inFlight[0])
 			}
 			return nil
 		}
-		s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now, AwaitWrites: arrive}
+		s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: ahead, AwaitWrites: arrive}
 		c.noError(s.BeforeDrop(t.Context(), table, table.Series.WindowOf(hour.UnixMilli()), table.Series.WindowOf(end.UnixMilli())))
 		c.noError(arrive(t.Context()))
 	}
@@ -217,8 +218,32 @@ func (currentLog) CatchUp(context.Context) error { return nil }
 
 func TestADeleteInFlightLeavesNoRollup(t *testing.T) {
 	c, _, summarise := withDueHour(t, true)
-	summarise(fmt.Sprintf("DELETE FROM t USING TIMESTAMP %d WHERE tags = {'host': 'a'}", time.Now().UnixMicro()))
+	summarise("DELETE FROM t WHERE tags = {'host': 'a'}")
 	c.gives("SELECT sum(at_count) FROM t_30m", "4")
+}
+
+func TestADeleteThatIsOlderThanASummary(t *testing.T) {
+	c, _, summarise := withDueHour(t, true)
+	const statement = "DELETE FROM t USING TIMESTAMP %d WHERE tags = {'host': 'a'}"
+	before := time.Now()
+	summarise()
+	c.refuses(fmt.Sprintf(statement, before.Add(-2*time.Minute).UnixMicro()), nil, "over a minute old")
+	c.gives("SELECT sum(at_count) FROM t_30m", "8")
+	c.must(statement, before.UnixMicro())
+	c.gives("SELECT sum(at_count) FROM t_30m", "4")
+}
+
+func TestALongerKeepStopsASummary(t *testing.T) {
+	c, at, _ := withDueHour(t, true)
+	table, _ := c.Engine().Catalog().Table("ks", "t")
+	s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now, AwaitWrites: func(context.Context) error {
+		c.must("ALTER TABLE t WITH series = {'keep': '30d'}")
+		return nil
+	}}
+	if s.BeforeDrop(t.Context(), table, table.Series.Oldest, table.Series.Due(time.Now())) == nil {
+		t.Error("the window may expire")
+	}
+	c.gives("SELECT count(*) FROM t_30m WHERE at >= "+at(0)+" ALLOW FILTERING", "0")
 }
 
 func TestDeleteBetweenASummaryAndItsCutoff(t *testing.T) {

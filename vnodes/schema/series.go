@@ -62,6 +62,10 @@ func (s *Series) Due(now time.Time) int64 {
 	return max(s.Oldest, s.WindowOf(s.TickOf(now.Add(-s.Keep))))
 }
 
+// ClosedFor is how long coordinators have refused a window's points before it is summarised. It covers writes that are
+// under way, and the difference between clocks.
+const ClosedFor = time.Minute
+
 // DueAt returns the series as it is once the windows that are due at a moment have expired. Those windows may be
 // summarised already, so a DELETE treats them as expired.
 func (s *Series) DueAt(now time.Time) *Series {

@@ -140,7 +140,7 @@ func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 			continue
 		}
 		if t.Series.KeepRollup > 0 {
-			now = now.Add(-closedFor)
+			now = now.Add(-schema.ClosedFor)
 		}
 		due := t.Series.Due(now)
 		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first && !k.hasRollups(ctx, catalog, t) {

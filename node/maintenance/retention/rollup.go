@@ -21,13 +21,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/types"
 )
 
-const (
-	// closedFor is how long coordinators have refused a window's points before it is summarised. It covers writes that
-	// are under way, and the difference between clocks.
-	closedFor = time.Minute
-
-	rollupWindows = 24 // about so many windows make up 'keep_rollup'
-)
+const rollupWindows = 24 // about so many windows make up 'keep_rollup'
 
 var (
 	fieldsAQuery = sizes.Vary("retention.fieldsAQuery", 100, 1)    // a statement has a limit on its columns
@@ -173,7 +167,7 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	if err := s.AwaitWrites(ctx); err != nil {
 		return err
 	}
-	oldest, _ := rollups.Series.PointRange(s.Now().Add(closedFor))
+	oldest, _ := rollups.Series.PointRange(s.Now().Add(schema.ClosedFor))
 	first, end := max(t.Series.WindowStart(from), oldest), t.Series.WindowStart(to)
 	at := quote(t.Clustering[0].Name)
 	next := fmt.Sprintf("SELECT min(%s) FROM %s points WHERE %[1]s >= ? AND %[1]s < ?", at, nameOf(t))
@@ -267,6 +261,8 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	}
 	if now, ok := s.Log.State().Catalog.TableByStorage(t.Storage); !ok || now.Series.Oldest > window {
 		return errExpired
+	} else if now.Series.Keep != t.Series.Keep { // A DELETE leaves the rollups of a window that is not due.
+		return errAltered
 	}
 	insert, err := s.plan(t, build.Insert(rollupsOf(t), names...))
 	for err == nil {

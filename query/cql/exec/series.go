@@ -94,7 +94,8 @@ func (m *mutator) deleteSteps(
 	dst []coordinator.Write, t *schema.Table, p plan.Partition, first, last int64,
 ) ([]coordinator.Write, error) {
 	// A window that is due may be in the middle of its summary, which has an older timestamp than this DELETE.
-	k, s := m.r.x.Catalog().Keyspaces[t.Keyspace], t.Series.DueAt(m.r.sources().Now())
+	now := m.r.sources().Now()
+	k, s := m.r.x.Catalog().Keyspaces[t.Keyspace], t.Series.DueAt(now)
 	if k == nil || k.Companion(t) == nil || first >= s.Cutoff() || first > last {
 		return dst, nil
 	}
@@ -103,18 +104,23 @@ func (m *mutator) deleteSteps(
 	if plan.DividesRollup(s, first, last) || withinTicks && (plan.HasRollupAt(s, first) || plan.HasRollupAt(s, last)) {
 		return nil, plan.DividedRollupError(t)
 	}
-	h, lastStep := row.EmptyHeader, last
+	h, lastStep, stamp := row.EmptyHeader, last, max(m.stamp, now.UnixMicro())
 	if last != math.MaxInt64 {
 		lastStep = max(last, math.MinInt64+s.Ticks(s.Rollup)) - s.Ticks(s.Rollup) + 1
 	}
 	switch {
 	case m.w.Remove == plan.RemovePartition:
-		h.Deletion = m.stamp
+		h.Deletion = stamp
 	case m.w.Remove == plan.RemoveRows || first > lastStep:
 		return dst, nil
 	default:
 		steps := layoutOf(rollups).SpanOf(first, lastStep)
-		h.Ranges = []row.RangeDeletion{{Start: steps.Start, End: steps.End, Timestamp: m.stamp}}
+		h.Ranges = []row.RangeDeletion{{Start: steps.Start, End: steps.End, Timestamp: stamp}}
+	}
+	if m.stamp < now.Add(-schema.ClosedFor).UnixMicro() {
+		return nil, invalid("The timestamp of this DELETE is over a minute old, and the rollups of %s don't know the "+
+			"timestamps of their points: leave it out, correct the client's clock, or add the condition %s >= %d",
+			t.FullName(), t.Clustering[0].Name, s.Cutoff())
 	}
 	deletion := row.Mutation{Storage: rollups.Storage, Token: p.Token, Key: p.Key, Header: h.Append(nil)}
 	return m.deleteSteps(append(dst, coordinator.Write{Table: rollups, Mutation: deletion}), rollups, p, first, last)

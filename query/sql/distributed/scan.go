@@ -16,6 +16,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
+	"github.com/nodedb/nodedb/vnodes/schema"
 	"github.com/nodedb/nodedb/vnodes/series/keyfilter"
 	"github.com/nodedb/nodedb/vnodes/types"
 )
@@ -587,11 +588,18 @@ func (s *scan) readsLikeBefore() bool {
 // missesRollups reports whether the store has expired points for which the plan reads no rollups.
 func (s *scan) missesRollups() bool {
 	t := s.node.Table
-	if t.Series == nil || t.Series.KeepRollup == 0 || s.Stored == nil {
-		return false
+	now := s.rolledUpNow(t)
+	return now != nil && now.Oldest > t.Series.Oldest
+}
+
+// rolledUpNow returns the store's settings of a table with 'keep_rollup', and nil for any other.
+func (q *query) rolledUpNow(t *schema.Table) *schema.Series {
+	if t.Series != nil && t.Series.KeepRollup != 0 && q.Stored != nil {
+		if now, ok := q.Stored().TableByStorage(t.Storage); ok {
+			return now.Series
+		}
 	}
-	now, ok := s.Stored().TableByStorage(t.Storage)
-	return ok && now.Series.Oldest > t.Series.Oldest
+	return nil
 }
 
 // pageOf makes a page of rows whose columns are in the order of s.reads.

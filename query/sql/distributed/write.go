@@ -55,6 +55,14 @@ func (q *query) Default(ctx context.Context, e *plan.Expr) []byte {
 
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
+	q.write(x, w, need, yield)
+	t := w.Table
+	if now := q.rolledUpNow(t); now != nil && w.Kind == "DELETE" && (now.Oldest > t.Series.Oldest || now.Keep < t.Series.Keep) {
+		eval.Failf("points of %s have expired while they were deleted, and their rollups may be left; run the statement again", t.FullName())
+	}
+}
+
+func (q *query) write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
 	if q.Compound {
 		q.beginPart(x, w)
 	}
