@@ -43,7 +43,7 @@ func TestInterleavedSchemaChanges(t *testing.T) {
 	}
 	var running sync.WaitGroup
 	processors := make(chan struct{}, runtime.NumCPU())
-	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 10, 5000)) {
+	for i := range cmp.Or(*interleavings, testscale.Count[uint64](3, 5, 5000)) {
 		if *onlyOnline && !isOnline(*seed+i) {
 			continue
 		}

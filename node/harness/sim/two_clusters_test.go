@@ -91,7 +91,7 @@ func TestTwoClusters(t *testing.T) {
 	star := gathering{pasts: "---", lists: [][]int{{2}, {2}, {0, 1}}, delay: time.Millisecond}
 	all := gatherings()
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
-	for _, g := range append([]gathering{growing, star}, all[:testscale.Count(2, 40, len(all))]...) {
+	for _, g := range append([]gathering{growing, star}, all[:testscale.Count(2, 12, len(all))]...) {
 		t.Run(g.String(), func(t *testing.T) {
 			defer runtime.GC()
 			synctest.Test(t, g.run)

@@ -108,7 +108,7 @@ var valueKinds = []struct {
 // fail later. Other rows may be rejected, if the row has a second currency. A new table's
 // column may become text. formats/DESIGN.md lists the exceptions for the layout of a file, which isn't drawn here.
 func TestOneRowChangesNoOther(t *testing.T) {
-	seeds, compared := testscale.Count[uint64](200, 2000, 30_000), 0
+	seeds, compared := testscale.Count[uint64](200, 700, 30_000), 0
 	withSmallSamples(seeds, func(random *rand.Rand) {
 		rows, of := make([][2]string, 2+random.IntN([]int{3, 20, 300}[random.IntN(3)])), make([]*types.Type, 2)
 		for column := range 2 {

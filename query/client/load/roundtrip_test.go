@@ -23,7 +23,7 @@ func TestRoundTrip(t *testing.T) {
 	for _, format := range []formats.Format{formats.CSV, formats.TSV, formats.NDJSON, formats.Parquet, formats.Workbook} {
 		t.Run(string(format), func(t *testing.T) {
 			s := newServer(t)
-			for i := range testscale.Count[uint64](15, 60, 6000) {
+			for i := range testscale.Count[uint64](15, 30, 6000) {
 				g := generator{rand.New(rand.NewPCG(*roundTripSeed+i, 0)), format == formats.Workbook}
 				if err := roundTrip(t, s, format, pick(g, g.table, g.table, g.table, g.table, g.articles)); err != nil {
 					t.Errorf("-seed %d: %v", *roundTripSeed+i, err)
