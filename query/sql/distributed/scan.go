@@ -593,9 +593,9 @@ func (s *scan) missesRollups() bool {
 }
 
 // rolledUpNow returns the store's settings of a table with 'keep_rollup', and nil for any other.
-func (q *query) rolledUpNow(t *schema.Table) *schema.Series {
-	if t.Series != nil && t.Series.KeepRollup != 0 && q.Stored != nil {
-		if now, ok := q.Stored().TableByStorage(t.Storage); ok {
+func (r *Runner) rolledUpNow(t *schema.Table) *schema.Series {
+	if t.Series != nil && t.Series.KeepRollup != 0 && r.Stored != nil {
+		if now, ok := r.Stored().TableByStorage(t.Storage); ok {
 			return now.Series
 		}
 	}

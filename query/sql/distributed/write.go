@@ -55,20 +55,13 @@ func (q *query) Default(ctx context.Context, e *plan.Expr) []byte {
 
 // Write implements sql.Writer.
 func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
-	q.write(x, w, need, yield)
-	t := w.Table
-	if now := q.rolledUpNow(t); now != nil && w.Kind == "DELETE" && (now.Oldest > t.Series.Oldest || now.Keep < t.Series.Keep) {
-		eval.Failf("points of %s have expired while they were deleted, and their rollups may be left; run the statement again", t.FullName())
-	}
-}
-
-func (q *query) write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval.Batch) bool) {
 	if q.Compound {
 		q.beginPart(x, w)
 	}
 	input := operators.RowsOf(x, w.Input, w.Input.Columns)
 	if w.Counts != nil {
 		q.deleteSeries(x, w, input)
+		q.confirmDeletion(w)
 		return
 	}
 	if w.Blind != nil && w.Kind != "INSERT" {
@@ -76,6 +69,7 @@ func (q *query) write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 			q.confirmReads(x.Ctx)
 			q.writeByKey(x, w.Blind, b)
 		}
+		q.confirmDeletion(w)
 		return
 	}
 	fills := w.Key == nil && !q.Compound && q.writer.TryFill(w.Table, q.params.Filling)
@@ -114,6 +108,15 @@ func (q *query) write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 		}
 	}
 	x.Pace.Wait(func() { eval.Check(q.writer.Close()) })
+	q.confirmDeletion(w)
+}
+
+// confirmDeletion fails after a DELETE that was planned before some points expired, or became due.
+func (r *Runner) confirmDeletion(w *sql.Write) {
+	t := w.Table
+	if now := r.rolledUpNow(t); now != nil && w.Kind == "DELETE" && (now.Oldest > t.Series.Oldest || now.Keep < t.Series.Keep) {
+		eval.Failf("points of %s have expired while they were deleted, and their rollups may be left; run the statement again", t.FullName())
+	}
 }
 
 // deleteSeries writes a deletion for each row of the input. That is a GROUP BY, so it has read all points before its first row.
