@@ -47,6 +47,12 @@ func TestTheFirstRowsOfAKeyspacesPartition(t *testing.T) {
 	if got := c.must("SELECT v FROM points x WHERE k = 1 AND v %% 100 = 0 LIMIT 2"); got != "100\n200" {
 		t.Errorf("the points after the first page: %q", got)
 	}
+	for _, limit := range []int{255, 256, 257, 301} { // from 256 on, the first page is one of chunks
+		got := c.must("SELECT v FROM points x WHERE k = 1 LIMIT %d", limit)
+		if want := c.must("SELECT n FROM generate_series(1, %d) n", min(limit, 300)); got != want {
+			t.Errorf("the first %d points: %q", limit, got)
+		}
+	}
 	for _, from := range []string{
 		"up x WHERE k = 1 AND c <= 90 ORDER BY c DESC", "down x WHERE k = 1 AND c > 0 ORDER BY c",
 		"named x WHERE k = 1 ORDER BY name DESC", "up x WHERE k = 1 ORDER BY c DESC NULLS LAST", "points x WHERE k = 1",

@@ -141,6 +141,20 @@ func TestListedObjectsReadLikeMarshalledOnes(t *testing.T) {
 	})
 }
 
+func TestAListingOutgrowsItsBuffer(t *testing.T) {
+	for size := 1; size <= objectstore.MaxKey; size++ { // entries below, at and above usualListedBytes
+		keys := []string{strings.Repeat("a", size), strings.Repeat("b", size)}
+		p := &page{listing: &objectstore.Listing{Records: []*objectstore.Record{{Key: keys[0]}, {Key: keys[1]}}}}
+		var got struct {
+			Keys []string `xml:"Contents>Key"`
+		}
+		err := xml.Unmarshal(fmt.Appendf(nil, "<A>%s</A>", p.objects("Contents", false)), &got)
+		if err != nil || !reflect.DeepEqual(got.Keys, keys) {
+			t.Fatalf("keys of %d bytes: %q, %v", size, got.Keys, err)
+		}
+	}
+}
+
 func TestEverySignatureFailureHasACode(t *testing.T) {
 	for f := sigv4.Missing; f <= sigv4.Expired; f++ {
 		if codeOf(&sigv4.Error{Failure: f}).status == 0 {
