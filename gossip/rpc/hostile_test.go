@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -128,23 +129,20 @@ func TestConnectionLimits(t *testing.T) {
 // A peer that sends requests and never reads the responses loses its connection, not our memory.
 func TestPeerThatDoesNotRead(t *testing.T) {
 	b := newTCP(t, Options{Identity: identity(2, 9), QueueBytes: 1 << 20, Silence: time.Hour})
-	b.Handle(VerbStream, func(in *Inbound) { in.Reply(make([]byte, maxErrorText), nil) })
+	var answered atomic.Int64
+	b.Handle(VerbStream, func(in *Inbound) {
+		answered.Add(1)
+		in.Reply(make([]byte, maxErrorText), nil)
+	})
 	b.Serve()
 	nc := dialRaw(t, b)
-	if err := nc.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := nc.Write(greeting()); err != nil {
-		t.Fatal(err)
-	}
 	req := appendRequest(nil, 1<<32, &Call{Verb: VerbStream}, time.Hour)
-	const answers = 64 << 20 / maxErrorText
-	for range answers {
-		if _, err := nc.Write(req); err != nil {
-			return // closed while we were still asking
-		}
+	const most = 64 << 20 / maxErrorText
+	_, err := nc.Write(greeting())
+	for err == nil && answered.Load() < most {
+		_, err = nc.Write(req)
 	}
-	if n, err := io.Copy(io.Discard, nc); isTimeout(err) || n >= answers*maxErrorText {
-		t.Fatalf("got %d bytes, %v", n, err)
+	if err == nil || isTimeout(err) {
+		t.Fatalf("the connection is open after %d answers: %v", answered.Load(), err)
 	}
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/nodedb/nodedb/query/server/httpapi"
 	"github.com/nodedb/nodedb/query/wire"
 	"github.com/nodedb/nodedb/vnodes/row"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // maxStateBody bounds an api.TableState.
@@ -25,13 +27,19 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxStateBody)).Decode(&state); err != nil {
 		return wellDone, wire.Errorf(wire.CodeInvalid, "invalid table state: %v", err)
 	}
-	if oldest := state.OldestWindow; oldest != nil {
-		if t.Series == nil || *oldest > t.Series.WindowOf(t.Series.TickOf(a.Wall())) {
-			return wellDone, wire.Errorf(wire.CodeInvalid, "oldest_window requires a series table and a window that has begun")
+	raise := func(field string, window *int64, change func(int64) *schema.Change) error {
+		if window == nil {
+			return nil
 		}
-		if _, _, err := a.Executor().Cluster().ChangeSchema(r.Context(), t.Expire(*oldest)); err != nil {
-			return wellDone, err
+		if t.Series == nil || *window > t.Series.WindowOf(t.Series.TickOf(a.Wall())) {
+			return wire.Errorf(wire.CodeInvalid, "%s requires a series table and a window that has begun", field)
 		}
+		_, _, err := a.Executor().Cluster().ChangeSchema(r.Context(), change(*window))
+		return err
+	}
+	err = cmp.Or(raise("oldest_window", state.OldestWindow, t.Expire), raise("closed_window", state.ClosedWindow, t.CloseWindows))
+	if err != nil {
+		return wellDone, err
 	}
 	if !state.AdvanceSequences {
 		return wellDone, nil

@@ -40,6 +40,11 @@ func (r *restoring) restoreState(ctx context.Context) error {
 				return fmt.Errorf("setting the retention cut-off of %s: %w", to, err)
 			}
 		}
+		if to.incomplete && from.Has(schema.TraitRollups) && from.Series.Closed != nil {
+			if err := r.setState(ctx, to, api.TableState{ClosedWindow: from.Series.Closed}); err != nil {
+				return fmt.Errorf("closing the windows of %s that were expiring: %w", to, err)
+			}
+		}
 		numbered := from
 		if live, ok := r.asked.live.Table(to.keyspace, to.name); ok {
 			numbered = live

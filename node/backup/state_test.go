@@ -95,6 +95,24 @@ func TestRestoreKeepsRollups(t *testing.T) {
 	wantAll("ks.cpu")
 }
 
+// The summary waits for write_request_timeout, so the backup has windows that are closed and have not expired.
+func TestRestoreKeepsClosedWindows(t *testing.T) {
+	testscale.Require(t, testscale.CI)
+	t.Parallel()
+	slow := nodetest.Setting("write_request_timeout", "1h")
+	c, place := &cluster{t, nodetest.Start(t, slow).Nodes[0]}, t.TempDir()
+	series := func(table string) *schema.Series { return c.catalog().Keyspaces["ks"].Tables.Get(table).Series }
+	c.exec(oneReplica, "CREATE TABLE ks.cpu (host text, at timestamp, v int, PRIMARY KEY (host, at)) WITH series = {'rollup': '1h'}",
+		"ALTER TABLE ks.cpu WITH series = {'keep': '7d', 'keep_rollup': '730d'}")
+	c.await("the old windows to close", func() bool { return series("cpu").Closed != nil })
+	c.exec("ALTER TABLE ks.cpu WITH series = {'keep': '30d'}")
+	c.mustCommand("backup", place)
+	c.mustCommand("restore", "--as", "ks.copy", place, "ks.cpu")
+	if got, want := series("copy").FirstOpen(), series("cpu").FirstOpen(); got != want {
+		t.Errorf("the copy's first open window is %d, want %d", got, want)
+	}
+}
+
 // A change that is yet to be replayed may renew an item.
 func TestItemsDoNotExpireDuringTheirRestore(t *testing.T) {
 	testscale.Require(t, testscale.CI)

@@ -12,7 +12,7 @@ import (
 	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
-// fixedLog has one state, whatever the node has applied.
+// fixedLog has a state of its own, whatever the node has applied.
 type fixedLog struct {
 	retention.Log
 	state   metalog.State
@@ -20,6 +20,14 @@ type fixedLog struct {
 }
 
 func (l *fixedLog) State() *metalog.State { return &l.state }
+
+func (l *fixedLog) Propose(_ context.Context, e *metalog.Entry) (_ *metalog.State, target schema.Target, err error) {
+	change, err := schema.DecodeChange(e.Change)
+	if err == nil {
+		l.state.Catalog, target, err = l.state.Catalog.Apply(change, l.state.Catalog.Epoch+1)
+	}
+	return &l.state, target, err
+}
 
 func (l *fixedLog) CatchUp(context.Context) error {
 	l.catchUp()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nodedb/nodedb/gossip/metalog"
 	"github.com/nodedb/nodedb/node/maintenance/retention"
+	"github.com/nodedb/nodedb/vnodes/schema"
 )
 
 // withExpiredHours returns a client whose table t has the series a, b and c. Each has two points in each of three hours
@@ -214,6 +215,13 @@ type currentLog struct {
 
 func (l currentLog) State() *metalog.State { return &metalog.State{Catalog: l.c.Engine().Catalog()} }
 
+func (l currentLog) Propose(ctx context.Context, e *metalog.Entry) (*metalog.State, schema.Target, error) {
+	change, err := schema.DecodeChange(e.Change)
+	l.c.noError(err)
+	_, _, err = l.c.Engine().Executor().Cluster().ChangeSchema(ctx, change)
+	return l.State(), schema.Target{}, err
+}
+
 func (currentLog) CatchUp(context.Context) error { return nil }
 
 func TestADeleteInFlightLeavesNoRollup(t *testing.T) {
@@ -233,17 +241,14 @@ func TestADeleteThatIsOlderThanASummary(t *testing.T) {
 	c.gives("SELECT sum(at_count) FROM t_30m", "4")
 }
 
-func TestALongerKeepStopsASummary(t *testing.T) {
-	c, at, _ := withDueHour(t, true)
-	table, _ := c.Engine().Catalog().Table("ks", "t")
-	s := retention.Summariser{Engine: c.Engine, Log: currentLog{c: c}, Now: time.Now, AwaitWrites: func(context.Context) error {
-		c.must("ALTER TABLE t WITH series = {'keep': '30d'}")
-		return nil
-	}}
-	if s.BeforeDrop(t.Context(), table, table.Series.Oldest, table.Series.Due(time.Now())) == nil {
-		t.Error("the window may expire")
-	}
-	c.gives("SELECT count(*) FROM t_30m WHERE at >= "+at(0)+" ALLOW FILTERING", "0")
+// The window's rollups are written, and its cut-off has not risen.
+func TestALongerKeepReopensNoSummarisedWindow(t *testing.T) {
+	c, at, summarise := withDueHour(t, true)
+	summarise()
+	c.must("ALTER TABLE t WITH series = {'keep': '30d'}")
+	c.must("DELETE FROM t WHERE tags = {'host': 'a'} AND at >= %s AND at < %s", at(0), at(30))
+	c.gives("SELECT sum(at_count) FROM t_30m", "6")
+	c.refuses("INSERT INTO t (tags, at, v) VALUES ({'host': 'a'}, "+at(10)+", 1)", nil, "does not reopen")
 }
 
 func TestDeleteBetweenASummaryAndItsCutoff(t *testing.T) {

@@ -38,6 +38,7 @@ type Expiry struct {
 	// overtake an ALTER TABLE that lengthens 'keep', or a TRUNCATE.
 	Storage row.StorageID
 	Option  string
+	Closes  bool `msgpack:",omitempty"` // it raises Series.Closed instead
 }
 
 // Expire returns the change that drops the table's windows before oldest. REQUIRES: t is a series table.
@@ -46,11 +47,26 @@ func (t *Table) Expire(oldest int64) *Change {
 	return &Change{Op: AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: More{Expiry: expiry}}
 }
 
+// CloseWindows returns the change after which the table's windows before oldest are due, whatever its 'keep'.
+// REQUIRES: t is a series table.
+func (t *Table) CloseWindows(oldest int64) *Change {
+	ch := t.Expire(oldest)
+	ch.More.Expiry.Closes = true
+	return ch
+}
+
 func (e *edit) expire(_ *Keyspace, t tableBuilder) error {
 	x := e.ch.More.Expiry
-	if x != nil && t.Series != nil && x.Storage == t.Storage && x.Option == t.Options.Option(optionSeries) &&
-		x.Oldest > t.Series.Oldest {
-		t.Options.Extra[extraOldest] = strconv.FormatInt(x.Oldest, 10)
+	if x == nil || t.Series == nil || x.Storage != t.Storage || x.Option != t.Options.Option(optionSeries) {
+		return nil
+	}
+	switch window := strconv.FormatInt(x.Oldest, 10); {
+	case x.Closes && x.Oldest > t.Series.FirstOpen():
+		t.Options.Extra[extraClosed] = window
+	case !x.Closes && x.Oldest > t.Series.Oldest:
+		if t.Options.Extra[extraOldest] = window; x.Oldest >= t.Series.FirstOpen() {
+			delete(t.Options.Extra, extraClosed)
+		}
 	}
 	return nil
 }
@@ -60,6 +76,7 @@ func (t tableBuilder) forgetExpiry() {
 	if t.Series != nil {
 		t.Options.Extra = maps.Clone(t.Options.Extra)
 		delete(t.Options.Extra, extraOldest)
+		delete(t.Options.Extra, extraClosed)
 		t.indexSeries()
 	}
 }

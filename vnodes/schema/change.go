@@ -31,7 +31,7 @@ import (
 // of RoleDef.SQL, of More.Factors, of SetProperties, of the names in names.go, of identities with options, and of service levels.
 // So has 14, that of missing values.
 // So has 15, that of RoleDef.EndToken, of LogChange.Shows, of a user type whose name is quoted or long, of the option
-// allow_scans, and of a transaction that has one of these.
+// allow_scans, of Expiry.Closes, and of a transaction that has one of these.
 const changeVersion = 15
 
 // Version is the first byte of the change's bytes.
@@ -40,6 +40,8 @@ func (c *Change) Version() byte {
 	case c.Role.EndToken != nil, c.More.Log != nil && c.More.Log.Shows, c.addsUnusualTypeName(), c.setsScans():
 		return 15
 	case c.More.Draft != nil && slices.ContainsFunc(c.More.Draft.Changes, EncodedChange.hasVersion15):
+		return 15
+	case c.More.Expiry != nil && c.More.Expiry.Closes:
 		return 15
 	case c.More.SQL.changesMissing():
 		return 14

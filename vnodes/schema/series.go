@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"time"
@@ -25,6 +26,9 @@ type Series struct {
 	// Oldest is the oldest window that is kept: math.MinInt64 until one expires. It rises by an Expiry, and only
 	// TRUNCATE takes it back, because replicas drop their files at different moments.
 	Oldest int64
+	// Closed, if not nil, is what Oldest is about to be. The windows before it may have rollups already, so they expire
+	// even if Keep is lengthened.
+	Closed *int64
 }
 
 // Ticks converts a duration to ticks.
@@ -57,10 +61,13 @@ func (s *Series) TimeOf(tick int64) time.Time {
 // Due is what Oldest should be at a moment: a window expires when all of it is older than Keep.
 func (s *Series) Due(now time.Time) int64 {
 	if s.Keep == 0 {
-		return s.Oldest
+		return s.FirstOpen()
 	}
-	return max(s.Oldest, s.WindowOf(s.TickOf(now.Add(-s.Keep))))
+	return max(s.FirstOpen(), s.WindowOf(s.TickOf(now.Add(-s.Keep))))
 }
+
+// FirstOpen returns the oldest window that a longer Keep would keep.
+func (s *Series) FirstOpen() int64 { return *cmp.Or(s.Closed, &s.Oldest) }
 
 // ClosedFor is how long coordinators have refused a window's points before it is summarised. It covers writes that are
 // under way, and the difference between clocks.
@@ -89,9 +96,9 @@ func (t *Table) CheckPoint(tick int64, now time.Time) error {
 			"Check the sender's clock and the unit of its times", s.show(tick), t.FullName(), MaxAhead/day)
 	case tick >= first:
 		return nil
-	case tick < s.Cutoff():
+	case tick < s.WindowStart(s.FirstOpen()):
 		return invalid("Cannot write a point at %s to series table %s: its points before %s have expired, "+
-			"and a longer 'keep' does not reopen that time", s.show(tick), t.FullName(), s.show(s.Cutoff()))
+			"and a longer 'keep' does not reopen that time", s.show(tick), t.FullName(), s.show(s.WindowStart(s.FirstOpen())))
 	}
 	return invalid("Cannot write a point at %s to series table %s: it is older than the table's 'keep' of %s",
 		s.show(tick), t.FullName(), formatSpan(s.Keep))

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// A series table has two entries in TableOptions.Extra: its option, as a map in which equal durations are equal texts,
-// and Series.Oldest, which is no option. Both require protocol version 13.
+// A series table's entries in TableOptions.Extra: its option, as a map in which equal durations are equal texts, and
+// Series.Oldest and Series.Closed, which are no options. The first two require protocol version 13, and the last 20.
 const (
 	optionSeries = "series"
 	extraOldest  = "series_oldest"
+	extraClosed  = "series_closed"
 )
 
 // optionsOfVersion13 are the table options that older releases don't know.
@@ -160,6 +161,9 @@ func (o *TableOptions) series() *Series {
 	}
 	if oldest, err := strconv.ParseInt(o.Extra[extraOldest], 10, 64); err == nil {
 		s.Oldest = oldest
+	}
+	if closed, err := strconv.ParseInt(o.Extra[extraClosed], 10, 64); err == nil {
+		s.Closed = &closed
 	}
 	return s
 }

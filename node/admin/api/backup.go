@@ -29,6 +29,8 @@ type HiddenRows struct {
 type TableState struct {
 	// OldestWindow raises the retention cut-off of a series table (schema.Series.Oldest).
 	OldestWindow *int64 `json:"oldest_window,omitempty"`
+	// ClosedWindow makes the windows before it due (schema.Series.Closed).
+	ClosedWindow *int64 `json:"closed_window,omitempty"`
 	// AdvanceSequences has the serial and identity columns go on above their largest values.
 	AdvanceSequences bool `json:"advance_sequences,omitempty"`
 	// Sequences has, with AdvanceSequences, those columns also go on where their originals were.

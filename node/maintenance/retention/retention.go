@@ -54,7 +54,7 @@ type Options struct {
 // long as a majority of the metadata voters is up. Two nodes that both believe to be first do no harm.
 //
 // Invariants:
-//  1. A cut-off only rises, and only to a window that is wholly older than 'keep' by a trusted clock.
+//  1. A cut-off only rises, and only to a window that was wholly older than 'keep' by a trusted clock.
 //  2. A proposal is void if the table's option has changed since (schema.Expiry).
 //  3. A new table gets no cut-off until a window expires in which it could have points, or until it has rollups.
 //     Until then, a longer 'keep' makes it accept older points.
@@ -143,7 +143,8 @@ func (k *Keeper) pass(ctx context.Context, _ *background.Run) (failed error) {
 			now = now.Add(-schema.ClosedFor)
 		}
 		due := t.Series.Due(now)
-		if first, young := earliest[t.Storage]; due <= t.Series.Oldest || young && due <= first && !k.hasRollups(ctx, catalog, t) {
+		if first, young := earliest[t.Storage]; due <= t.Series.Oldest ||
+			young && due <= first && t.Series.Closed == nil && !k.hasRollups(ctx, catalog, t) {
 			continue
 		}
 		if err := k.expire(ctx, catalog, t, due); err != nil && ctx.Err() == nil && !errors.Is(err, errAltered) {
@@ -163,11 +164,10 @@ func ownerThatKeepsLonger(k *schema.Keyspace, t *schema.Table) *schema.Table {
 	return nil
 }
 
-func (k *Keeper) propose(ctx context.Context, ch *schema.Change) (schema.Target, error) {
+func propose(ctx context.Context, log Log, ch *schema.Change) (*metalog.State, schema.Target, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	_, target, err := k.Log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
-	return target, err
+	return log.Propose(ctx, &metalog.Entry{Kind: metalog.EntrySchema, Change: ch.Append(nil)})
 }
 
 // hasRollups reports whether a table's rollup table has rows. Those of a new table were imported or loaded, and queries
@@ -194,7 +194,7 @@ func (k *Keeper) leads(st *metalog.State) bool {
 // expire raises a table's cut-off. A rollup table that keeps too little gets a longer 'keep' instead.
 func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table, due int64) error {
 	if owner := ownerThatKeepsLonger(c.Keyspaces[t.Keyspace], t); owner != nil {
-		_, err := k.propose(ctx, owner.KeepRollups())
+		_, _, err := propose(ctx, k.Log, owner.KeepRollups())
 		return err
 	}
 	if k.BeforeDrop != nil {
@@ -206,7 +206,7 @@ func (k *Keeper) expire(ctx context.Context, c *schema.Catalog, t *schema.Table,
 	if err != nil {
 		return err
 	}
-	target, err := k.propose(ctx, t.Expire(due))
+	_, target, err := propose(ctx, k.Log, t.Expire(due))
 	if err == nil && target.Kind != "" {
 		k.expired()
 		k.Logger.Info("the old points of a series table have expired", "keyspace", t.Keyspace, "table", t.Name,

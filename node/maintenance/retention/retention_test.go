@@ -183,6 +183,25 @@ func TestARestoredTableWithRollupsGetsItsCutoffAtOnce(t *testing.T) {
 	f.expect(90, "after the restore")
 }
 
+func TestAClosedWindowExpiresAfterALongerKeep(t *testing.T) {
+	f := restoring(t)
+	f.finishRestore()
+	f.expect(90, "after the restore")
+	table := func() *schema.Table { return f.state.Catalog.Keyspaces["ks"].Tables.Get("t") }
+	s, before := &Summariser{Log: f}, table()
+	if err := s.closeWindows(t.Context(), before, 92); err != nil {
+		t.Fatal(err)
+	}
+	f.keep(schema.AlterTable, "5d")
+	if err := s.closeWindows(t.Context(), before, 93); !errors.Is(err, errAltered) {
+		t.Errorf("closing under the earlier keep: got %v, want %v", err, errAltered)
+	}
+	f.expect(92, "after keep was lengthened")
+	if closed := table().Series.Closed; closed != nil {
+		t.Errorf("the windows before %d are still about to expire", *closed)
+	}
+}
+
 // Earlier releases left the 'keep' of the rollup table as it was when 'keep_rollup' was lengthened.
 func TestARollupTableThatKeepsTooLittleIsCorrected(t *testing.T) {
 	f := restoring(t)

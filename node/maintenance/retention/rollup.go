@@ -162,6 +162,9 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 	if err != nil {
 		return fmt.Errorf("rollup table %s: %w", t.CompanionName(), err)
 	}
+	if err := s.closeWindows(ctx, t, to); err != nil {
+		return err
+	}
 	// A DELETE with a later timestamp removes the summary. One with an earlier timestamp must have removed the points.
 	written := s.Now().UnixMicro()
 	if err := s.AwaitWrites(ctx); err != nil {
@@ -192,6 +195,22 @@ func (s *Summariser) BeforeDrop(ctx context.Context, t *schema.Table, from, to i
 				return fmt.Errorf("summarise the window from %s: %w", t.Series.TimeOf(t.Series.WindowStart(window)), err)
 			}
 		}
+	}
+	return nil
+}
+
+// closeWindows commits the cluster to the expiry of the windows before to, since a DELETE leaves the rollups of a window
+// that is not due.
+func (s *Summariser) closeWindows(ctx context.Context, t *schema.Table, to int64) error {
+	if t.Series.FirstOpen() >= to {
+		return nil
+	}
+	state, _, err := propose(ctx, s.Log, t.CloseWindows(to))
+	if err != nil {
+		return err
+	}
+	if now, ok := state.Catalog.TableByStorage(t.Storage); !ok || now.Series.FirstOpen() < to {
+		return errAltered
 	}
 	return nil
 }
@@ -261,8 +280,6 @@ func (s *Summariser) summarise(ctx context.Context, t *schema.Table, window int6
 	}
 	if now, ok := s.Log.State().Catalog.TableByStorage(t.Storage); !ok || now.Series.Oldest > window {
 		return errExpired
-	} else if now.Series.Keep != t.Series.Keep { // A DELETE leaves the rollups of a window that is not due.
-		return errAltered
 	}
 	insert, err := s.plan(t, build.Insert(rollupsOf(t), names...))
 	for err == nil {
