@@ -39,11 +39,13 @@ func Wide(ctx context.Context, o WideOptions) (*WideReport, error) {
 	own := turn{s: o.build(o.Binary, ""), passes: o.Passes}
 	report := &WideReport{Seed: o.Seed, Nodes: o.Nodes, own: own.s.name(), results: map[wideKey][]*Result{}}
 	turns := []turn{own}
-	if o.Peer != "" || o.PeerBinary != "" {
-		peer := turn{s: &peerSystem{command: o.Peer, prefix: o.Prefix, sync: o.PeerSync}, warm: o.PeerWarm, passes: 1}
-		if o.PeerBinary != "" {
-			peer = turn{s: o.build(o.PeerBinary, "build "+path.Base(o.PeerBinary)), passes: 1}
-		}
+	switch {
+	case o.Peer != "": // Its warm-up takes minutes, so all its passes are in one life, between those of nodedb.
+		peer := turn{s: &peerSystem{command: o.Peer, prefix: o.Prefix, sync: o.PeerSync}, warm: o.PeerWarm, passes: o.Passes}
+		own.passes, report.peer = 1, peer.s.name()
+		turns = slices.Insert(slices.Repeat([]turn{own}, o.Passes), o.Passes/2, peer)
+	case o.PeerBinary != "":
+		peer := turn{s: o.build(o.PeerBinary, "build "+path.Base(o.PeerBinary)), passes: 1}
 		own.passes, report.peer = 1, peer.s.name()
 		turns = o.turns(own, peer)
 	}

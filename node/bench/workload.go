@@ -47,6 +47,7 @@ var Workloads = []*Workload{
 	{"insert1k", "insert rows of 1 KB, YCSB's", userTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"insert-cdc", "insert rows of 100 bytes into a table with a change log", cdcTable, 0, uniform, []Share{{100, insert}}, 0, nil},
 	{"read", "read one row of 100 bytes", rowsTable, 100_000, uniform, []Share{{100, read}}, 0, nil},
+	{"mixed", "80% reads and 20% overwrites of rows of 100 bytes", rowsTable, 100_000, uniform, []Share{{80, read}, {20, overwrite}}, 0, nil},
 	{"read10", "read a partition of 10 rows of 100 bytes", listTable, 100_000, uniform, []Share{{100, partition}}, 0, nil},
 	{"insert-single", "insert, one request at a time", rowsTable, 0, uniform, []Share{{100, insert}}, 1, nil},
 	{"read-single", "read, one request at a time", rowsTable, 100_000, uniform, []Share{{100, read}}, 1, nil},
