@@ -48,6 +48,9 @@ func CheckPlanned(planned, now *schema.Table, m *row.Mutation) error {
 	if planned.Holder == "" && !schema.KeepsLabels(planned, now) { // a draft has labels that the cluster lacks
 		return schemaChanged(now, "a label of an enum was renamed")
 	}
+	if m != nil && now.Has(schema.TraitRollups) && now.Series.FirstOpen() > planned.Series.FirstOpen() && mayChangeClosed(now, m) {
+		return schemaChanged(now, "its oldest points are expiring")
+	}
 	for _, c := range now.Columns {
 		if c.Default == "" && len(c.Checks) == 0 {
 			continue
@@ -62,6 +65,15 @@ func CheckPlanned(planned, now *schema.Table, m *row.Mutation) error {
 		}
 	}
 	return nil
+}
+
+// mayChangeClosed reports whether a mutation of a series table may change points whose summary has begun.
+func mayChangeClosed(t *schema.Table, m *row.Mutation) bool {
+	h, err := row.DecodeHeader(m.Header)
+	return err != nil || h.Deletion != row.NoDeletion || len(h.Ranges) > 0 || slices.ContainsFunc(m.Rows, func(r row.Entry) bool {
+		tick, _ := t.PointTime(r.Clustering)
+		return t.Series.WindowOf(tick) < t.Series.FirstOpen()
+	})
 }
 
 // columnRules are the rules of a column that an older plan does not know.

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
@@ -37,8 +36,10 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 		_, _, err := a.Executor().Cluster().ChangeSchema(r.Context(), change(*window))
 		return err
 	}
-	err = cmp.Or(raise("oldest_window", state.OldestWindow, t.Expire), raise("closed_window", state.ClosedWindow, t.CloseWindows))
-	if err != nil {
+	if err := raise("oldest_window", state.OldestWindow, t.Expire); err != nil {
+		return wellDone, err
+	}
+	if err := raise("closed_window", state.ClosedWindow, t.CloseWindows); err != nil {
 		return wellDone, err
 	}
 	if !state.AdvanceSequences {

@@ -44,6 +44,40 @@ func TestTruncateFollowsTheTransactionsCompanions(t *testing.T) {
 	}
 }
 
+// The summary has read the points before COMMIT writes.
+func TestATransactionCannotChangeSummarisedPoints(t *testing.T) {
+	n := startOptionNode(t)
+	native, old := dial(t, n.Hosts()[0], false), fmt.Sprint(time.Now().AddDate(0, 0, -20).UnixMilli())
+	for i, c := range []struct {
+		write, points string
+		commits       bool
+	}{
+		{"DELETE FROM cpu WHERE k = 1", "[1]", false},
+		{"DELETE FROM cpu WHERE k = 1 AND at = " + old, "[1]", false},
+		{"INSERT INTO cpu (k, at) VALUES (2, " + old + ")", "[1]", false},
+		{fmt.Sprintf("INSERT INTO cpu (k, at) VALUES (2, %d)", time.Now().UnixMilli()), "[2]", true},
+	} {
+		own := strings.NewReplacer("cpu", fmt.Sprint("cpu", i)).Replace
+		n.Exec(own(`
+			CREATE TABLE ks.cpu (k int, at timestamp, PRIMARY KEY (k, at))
+			  WITH series = {'keep': '30d', 'rollup': '1h', 'keep_rollup': '90d'};
+			INSERT INTO ks.cpu (k, at) VALUES (1, ` + old + `)`))
+		if err := n.pg.Exec(t.Context(), own("BEGIN; "+c.write)).Close(); err != nil {
+			t.Fatal(err)
+		}
+		n.Exec(own("ALTER TABLE ks.cpu WITH series = {'keep': '2d'}"))
+		awaitAnswer(t, native, own("SELECT count(*) FROM ks.cpu"), "[0]")
+		err := n.pg.Exec(t.Context(), "COMMIT").Close()
+		if c.commits != (err == nil) || err != nil && !strings.Contains(err.Error(), "40001") {
+			t.Errorf("%s: COMMIT gives %v", c.write, err)
+		}
+		const all = "SELECT CAST(sum(n) AS int) FROM (SELECT time_bucket('1 day', at), count(*) AS n FROM ks.cpu GROUP BY 1) d"
+		if got := answer(t, native, own(all)); !strings.Contains(got, c.points) {
+			t.Errorf("%s: the table has %s points, want %s", c.write, got, c.points)
+		}
+	}
+}
+
 // ALTER TABLE of a rollup table is judged by the owner that it has in the transaction.
 func TestAlterFollowsTheTransactionsCompanions(t *testing.T) {
 	n := startOptionNode(t)

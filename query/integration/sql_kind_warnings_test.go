@@ -17,14 +17,16 @@ func withRolledUpPoint(t *testing.T) *sqlClient {
 	return c
 }
 
-func TestTruncatedPointsDoNotReturnAsRollups(t *testing.T) {
+func TestDeletedPointsDoNotReturnAsRollups(t *testing.T) {
 	c := withRolledUpPoint(t)
 	const off, on = "ALTER TABLE t WITH series = {'keep_rollup': 'none'}", "ALTER TABLE t WITH series = {'keep_rollup': '99d'}"
-	c.runAll(off, on, off, "TRUNCATE t")
-	c.refuses(on, nil, "Truncate or drop t_1h first")
+	c.runAll(off, "DELETE FROM t WHERE tags = {'host': 'a'}")
+	c.refuses(on, nil, "Drop t_1h first")
+	c.must("TRUNCATE t")
+	c.refuses(on, nil, "Drop t_1h first")
 	c.runAll("SET language = 'sql'", "ALTER TABLE t_1h RENAME TO kept", "ALTER TABLE kept RENAME TO t_1h", on)
 	c.gives("SELECT count(*) FROM t_1h", "1")
-	c.runAll("TRUNCATE t", off, on, off, "TRUNCATE t", "TRUNCATE t_1h", on)
+	c.runAll(off, "DROP TABLE t_1h", on)
 }
 
 func TestDeletingACounterWarnsUnlessAllReplicasAnswer(t *testing.T) {

@@ -120,7 +120,11 @@ func (t tableBuilder) alterSeries(given, before map[string]string) error {
 		return about("WITH series", badOption("An ordinary table cannot become a series table: "+
 			"create a new table WITH series and fill it with INSERT INTO … SELECT"))
 	}
-	return about("WITH series", t.Options.settleSeries(before))
+	err := t.Options.settleSeries(before)
+	if t.Options.series().KeepRollup == 0 { // no query reads the rollups of its closed windows any more
+		delete(t.Options.Extra, extraClosed)
+	}
+	return about("WITH series", err)
 }
 
 // checkSeries is what has to hold of a series table after CREATE and after ALTER.

@@ -35,8 +35,7 @@ func (c *Catalog) CheckCompanionChange(ch *Change) error {
 	return nil
 }
 
-// checkFormerRollups refuses to give a table its former rollup table back if only the table was truncated since. Storage
-// ids only rise, and a TRUNCATE of both gives the rollup table the higher one.
+// checkFormerRollups refuses to give a table its former rollup table back. DELETE and TRUNCATE have not reached it since.
 func (c *Catalog) checkFormerRollups(t *Table, ch *Change) error {
 	if t.Series == nil || t.Has(TraitRollups) || ch.Options[optionSeries] == "" {
 		return nil
@@ -47,11 +46,11 @@ func (c *Catalog) checkFormerRollups(t *Table, ch *Change) error {
 	}
 	altered, _ := next.TableByStorage(t.Storage)
 	former, ok := c.Table(t.Keyspace, altered.CompanionName())
-	if !ok || former.PartOf != t.ID || former.Storage > t.Storage {
+	if !ok || former.PartOf != t.ID {
 		return nil
 	}
-	return about("WITH series", invalid("Table %s may have rollups of points that TRUNCATE has removed from %s, and "+
-		"'keep_rollup' would bring them back. Truncate or drop %[3]s first. To use its rows anyway, rename it, and "+
+	return about("WITH series", invalid("Table %s may have rollups of points that were deleted from %s since, and "+
+		"'keep_rollup' would bring them back. Drop %[3]s first. To use its rows anyway, rename it, and "+
 		"rename it back", former.FullName(), t.Name, former.Name))
 }
 

@@ -202,6 +202,16 @@ func TestAClosedWindowExpiresAfterALongerKeep(t *testing.T) {
 	}
 }
 
+func TestClosedWindowsStayOnceTheirRollupsAreNotKept(t *testing.T) {
+	f := restoring(t)
+	f.finishRestore()
+	f.expect(90, "after the restore")
+	f.apply(f.state.Catalog.Keyspaces["ks"].Tables.Get("t").CloseWindows(92))
+	forever := schema.SeriesOption(map[string]string{"keep": "none", "keep_rollup": "none"})
+	f.apply(&schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", Options: map[string]string{"series": forever}})
+	f.expect(90, "after both options were removed")
+}
+
 // Earlier releases left the 'keep' of the rollup table as it was when 'keep_rollup' was lengthened.
 func TestARollupTableThatKeepsTooLittleIsCorrected(t *testing.T) {
 	f := restoring(t)

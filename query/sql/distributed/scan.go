@@ -592,10 +592,10 @@ func (s *scan) missesRollups() bool {
 	return now != nil && now.Oldest > t.Series.Oldest
 }
 
-// rolledUpNow returns the store's settings of a table with 'keep_rollup', and nil for any other.
+// rolledUpNow returns the store's settings of a table that has or had 'keep_rollup', and nil for any other.
 func (r *Runner) rolledUpNow(t *schema.Table) *schema.Series {
-	if t.Series != nil && t.Series.KeepRollup != 0 && r.Stored != nil {
-		if now, ok := r.Stored().TableByStorage(t.Storage); ok {
+	if t.Series != nil && r.Stored != nil {
+		if now, ok := r.Stored().TableByStorage(t.Storage); ok && (t.Has(schema.TraitRollups) || now.Has(schema.TraitRollups)) {
 			return now.Series
 		}
 	}

@@ -111,10 +111,10 @@ func (q *query) Write(x *eval.Run, w *sql.Write, need eval.Set, yield func(*eval
 	q.confirmDeletion(w)
 }
 
-// confirmDeletion fails after a DELETE that was planned before some points expired, or became due.
+// confirmDeletion fails after a DELETE that was planned before some points expired, so that its scan may have missed them.
 func (r *Runner) confirmDeletion(w *sql.Write) {
 	t := w.Table
-	if now := r.rolledUpNow(t); now != nil && w.Kind == "DELETE" && (now.Oldest > t.Series.Oldest || now.Keep < t.Series.Keep) {
+	if now := r.rolledUpNow(t); now != nil && w.Kind == "DELETE" && now.Oldest > t.Series.Oldest {
 		eval.Failf("points of %s have expired while they were deleted, and their rollups may be left; run the statement again", t.FullName())
 	}
 }
