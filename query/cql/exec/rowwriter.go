@@ -253,9 +253,9 @@ func (w *RowWriter) deliver(next rowRequest) {
 // checkPlanned stops a statement whose table was altered before it sends more rows. The coordinator would refuse them,
 // but a transaction's only at COMMIT.
 func (w *RowWriter) checkPlanned(writes []coordinator.Write) error {
-	now := w.x.Catalog().Current(writes[0].Table)
+	catalog := w.x.Catalog()
 	for i := range writes {
-		if err := view.CheckPlanned(writes[i].Table, now, &writes[i].Mutation); err != nil {
+		if err := view.CheckPlanned(writes[i].Table, catalog.Current(writes[i].Table), &writes[i].Mutation); err != nil {
 			return w.rowsError(err)
 		}
 	}
