@@ -45,7 +45,7 @@ Examples:
 			&cli.Uint64Flag{Name: "seed", Usage: "derive the values, their sizes and the rows to read from `N` (default: a random number)"},
 			&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes; the replication factor is at most 3", Value: 1},
 			&cli.Float64Flag{Name: "seconds", Usage: "run each measurement for this many `SECONDS`", Value: 0.35},
-			&cli.IntFlag{Name: "passes", Usage: "measure each system `N` times, in alternating order", Value: 1},
+			&cli.IntFlag{Name: "passes", Usage: "measure each system `N` times", Value: 1},
 			&cli.IntFlag{Name: "in-flight", Usage: "run `N` requests concurrently", Value: bench.DefaultInFlight},
 			&cli.StringFlag{Name: "binary", Usage: "measure the build of nodedb in `FILE` (default: this one)"},
 			&cli.StringFlag{Name: "peer-binary", Usage: "compare with the build of nodedb in `FILE`, instead of a --peer"},

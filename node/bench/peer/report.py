@@ -1,9 +1,8 @@
 """Measures the current build beside its peers, and writes the tables of docs/benchmarks.md.
 
-Each section replaces only its own table, as soon as it ends. The section requests also writes the chart and the table
-in README.md. A section that fails keeps its old table, the others still run, and the exit status is 1.
-A run of all sections takes half an hour on two cores, and there are three. They need 15 GB of disk and a machine that
-does nothing else.
+Each section replaces only its own table, as soon as it ends. A section that fails keeps its old table, the others still
+run, and the exit status is 1. A run of all sections takes a quarter of an hour on two cores, and there are three. They
+need a machine that does nothing else.
 """
 import argparse
 import contextlib
@@ -27,8 +26,7 @@ from report_tables import Json
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 CACHE = Path(tempfile.gettempdir()) / "nodedb-peer-report"
-PAGE, README = "docs/benchmarks.md", "README.md"
-MEMORY_GIB = 2  # of each node: Cassandra's heap, and nodedb's GOMEMLIMIT
+PAGE = "docs/benchmarks.md"
 
 
 class SectionError(Exception):
@@ -39,20 +37,14 @@ class SectionError(Exception):
 class Sizes:
     """The flags of the measuring programs."""
 
-    one_node: str
-    three_nodes: str
     sql: str
     series: str
     vectors: str
 
 
 FULL = Sizes(
-    one_node="--seconds 6 --warmup 3 --settle 2 --nodedb-warmup 1 --peer-warmup 12",
-    three_nodes="--seconds 6 --warmup 3 --settle 2 --nodedb-warmup 3 --peer-warmup 100",
     sql="--scale 1 --hits 2000000", series="--scale 1", vectors="--rows 50000 --queries 200")
 QUICK = Sizes(
-    one_node="--seconds 1 --warmup 0.1 --settle 1 --nodedb-warmup 0.1 --peer-warmup 0.5 --rows 2000",
-    three_nodes="--seconds 1 --warmup 0.1 --settle 0 --nodedb-warmup 0.1 --peer-warmup 1 --rows 1000",
     # Below a scale of 0.01, which three nodes get, TPC-H's generator repeats primary keys.
     sql="--scale 0.1 --hits 50000 --rounds 1", series="--scale 0.1", vectors="--rows 3000 --queries 50")
 
@@ -66,14 +58,6 @@ class Measurements:
     addresses: str
     work: Path
 
-    def requests(self) -> Json:
-        # The small workloads come last, so that the fill is part of Cassandra's warm-up.
-        workloads = "fill,read-large,insert,insert-single,read,read-single,read10"
-        version = re.findall(r"<cassandra\.version>(.*?)<", (HERE / "pom.xml").read_text())[0]
-        return {"cassandra": version, "memory_gib": MEMORY_GIB,
-                "one_node": self._compare(1, workloads, self.sizes.one_node),
-                "three_nodes": self._compare(3, "insert,read", self.sizes.three_nodes)}
-
     def sql(self) -> Json:
         return self._script("analytics", "first", "warm", "cluster", "clickbench", *self.sizes.sql.split(),
                             "--generated", CACHE / "generated", "--net", f"{self.addresses}.")
@@ -83,18 +67,6 @@ class Measurements:
 
     def vectors(self) -> Json:
         return self._script("vectors", *self.sizes.vectors.split(), "--replace", 0, "--host", f"{self.addresses}.1")
-
-    def _compare(self, nodes: int, workloads: str, flags: str) -> Json:
-        """Returns the comparison even if a part of it failed. The table then says what is missing."""
-        environment = {"HEAP": f"{MEMORY_GIB}G", "GOMEMLIMIT": f"{MEMORY_GIB}GiB", "TIMEOUT": "30s",
-                       "CASSANDRA_DIR": str(CACHE / f"cassandra-{self.addresses}")}
-        status, output = execute(
-            self.binary, "bench", "compare", "--peer", "./cassandra", "--nodes", nodes, "--only", workloads, "--driver",
-            "gocql", "--passes", 1, "--addresses", self.addresses, "--json", *flags.split(), environment=environment)
-        comparison: Json = json.loads(output or "{}")
-        if not comparison.get("rows"):
-            raise SectionError(f"nodedb bench compare measured nothing, and exited with status {status}")
-        return comparison | {"failed": status != 0}
 
     def _script(self, name: str, *arguments: object) -> Json:
         file = self.work / f"{name}.json"
@@ -106,7 +78,7 @@ class Measurements:
 
 
 SECTIONS: dict[str, tuple[Callable[[Measurements], Json], Callable[[list[Json]], str]]] = {
-    "requests": (Measurements.requests, tables.requests), "sql": (Measurements.sql, tables.sql),
+    "sql": (Measurements.sql, tables.sql),
     "time-series": (Measurements.series, tables.series), "vector-search": (Measurements.vectors, tables.vectors)}
 
 
@@ -161,15 +133,8 @@ def replace(page: Path, name: str, text: str) -> None:
     progress(f"wrote {name} in {page}")
 
 
-def publish(out: Path, section: str, runs: list[Json]) -> None:
-    replace(out / PAGE, section, SECTIONS[section][1](runs))
-    if section == "requests":
-        (out / "docs" / tables.CHART).write_text(tables.chart(runs))
-        replace(out / README, "benchmarks", tables.headline(runs))
-
-
 def run_sections(args: argparse.Namespace, work: Path) -> tuple[Json, list[str]]:
-    """Returns the results, and the names of the sections that failed in whole or in part."""
+    """Returns the results, and the names of the sections that failed."""
     binary = args.binary or work / "nodedb"
     if not args.binary and not args.saved:
         progress("building nodedb")
@@ -188,9 +153,7 @@ def run_sections(args: argparse.Namespace, work: Path) -> tuple[Json, list[str]]
                 file.write_text(json.dumps(runs, indent=1))
                 progress(f"{section} has taken {time.time() - begun:.0f} s; its figures are in {file}")
             results[section] = json.loads(file.read_text())
-            publish(args.out, section, results[section])
-            if section == "requests" and not tables.complete(results[section]):
-                raise SectionError("a part of the comparison failed, and the table says so")
+            replace(args.out / PAGE, section, SECTIONS[section][1](results[section]))
         except (SectionError, OSError) as e:
             progress(f"{section} FAILED: {e}")
             failed.append(section)
@@ -206,7 +169,7 @@ def main() -> None:
     parser.add_argument("sections", nargs="*", default=list(SECTIONS), help=f"some of {', '.join(SECTIONS)}; without any: all")
     parser.add_argument("--quick", action="store_true", help=f"try it with tiny sizes, and write to {CACHE / 'quick'}")
     parser.add_argument("--runs", type=int, default=3, help="how often each section is measured (default: 3)")
-    parser.add_argument("--out", type=absolute, help="write to copies of the pages in this folder")
+    parser.add_argument("--out", type=absolute, help="write to a copy of the page in this folder")
     parser.add_argument("--binary", type=absolute, help="a build of the working tree; without it, one is made")
     parser.add_argument("--saved", action="store_true", help="measure nothing, and write the tables from the last runs")
     parser.add_argument("--addresses", default="127.0.26", help="the first three numbers of the servers' addresses")
@@ -217,10 +180,9 @@ def main() -> None:
     if args.runs < 1:
         parser.error("--runs: expected 1 or more")
     args.out = args.out or (CACHE / "quick" if args.quick else ROOT)
-    (args.out / "docs" / tables.CHART).parent.mkdir(parents=True, exist_ok=True)
-    for page in PAGE, README:
-        if not (args.out / page).exists():
-            shutil.copy(ROOT / page, args.out / page)
+    if not (args.out / PAGE).exists():
+        (args.out / PAGE).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / PAGE, args.out / PAGE)
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
         if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             signal.signal(number, lambda *_: sys.exit("report: interrupted"))
