@@ -32,8 +32,8 @@ type IssueAuditor func(client, role, credential string, expires time.Time, refus
 // TokenRoute gives tokens to who logs in otherwise: one that made the next would never end.
 func TokenRoute(issue func(role string, end time.Time) (string, error), audit IssueAuditor) Extra {
 	route := Route{Method: http.MethodPost, Path: "/v1/token", ID: "token", Summary: "Create a bearer token for your role",
-		Description: "If the nodes have certificates from nodedb cert, the token works on all of them; otherwise " +
-			"only on this node, until it restarts.",
+		Description: "If the nodes have internode_encryption: all, or certificates from nodedb cert, the token works on all of them; " +
+			"otherwise only on this node, until it restarts.",
 		Parameters: []Parameter{Text("for", "the lifetime (default 1h, at most 720h)")},
 		Answer:     Token{}, refusesTokens: true}
 	return Extra{Route: route, Everybody: true, Handler: func(w http.ResponseWriter, r *http.Request) {
