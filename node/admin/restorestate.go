@@ -39,7 +39,8 @@ func (a *API) restoreState(r *http.Request) (httpapi.Health, error) {
 	if err := raise("oldest_window", state.OldestWindow, t.Expire); err != nil {
 		return wellDone, err
 	}
-	if err := raise("closed_window", state.ClosedWindow, t.CloseWindows); err != nil {
+	closing := func(window int64) *schema.Change { return t.Expire(window).Closing() }
+	if err := raise("closed_window", state.ClosedWindow, closing); err != nil {
 		return wellDone, err
 	}
 	if !state.AdvanceSequences {

@@ -47,12 +47,10 @@ func (t *Table) Expire(oldest int64) *Change {
 	return &Change{Op: AlterTable, IfExists: true, Keyspace: t.Keyspace, Name: t.Name, More: More{Expiry: expiry}}
 }
 
-// CloseWindows returns the change after which the table's windows before oldest are due, whatever its 'keep'.
-// REQUIRES: t is a series table.
-func (t *Table) CloseWindows(oldest int64) *Change {
-	ch := t.Expire(oldest)
-	ch.More.Expiry.Closes = true
-	return ch
+// Closing makes a change of Table.Expire only close its windows: they are then due, whatever the table's 'keep'.
+func (c *Change) Closing() *Change {
+	c.More.Expiry.Closes = true
+	return c
 }
 
 func (e *edit) expire(_ *Keyspace, t tableBuilder) error {

@@ -206,7 +206,7 @@ func TestClosedWindowsStayOnceTheirRollupsAreNotKept(t *testing.T) {
 	f := restoring(t)
 	f.finishRestore()
 	f.expect(90, "after the restore")
-	f.apply(f.state.Catalog.Keyspaces["ks"].Tables.Get("t").CloseWindows(92))
+	f.apply(f.state.Catalog.Keyspaces["ks"].Tables.Get("t").Expire(92).Closing())
 	forever := schema.SeriesOption(map[string]string{"keep": "none", "keep_rollup": "none"})
 	f.apply(&schema.Change{Op: schema.AlterTable, Keyspace: "ks", Name: "t", Options: map[string]string{"series": forever}})
 	f.expect(90, "after both options were removed")

@@ -205,7 +205,7 @@ func (s *Summariser) closeWindows(ctx context.Context, t *schema.Table, to int64
 	if t.Series.FirstOpen() >= to {
 		return nil
 	}
-	state, _, err := propose(ctx, s.Log, t.CloseWindows(to))
+	state, _, err := propose(ctx, s.Log, t.Expire(to).Closing())
 	if err != nil {
 		return err
 	}
