@@ -106,6 +106,8 @@ type ReadRequest struct {
 	Reduction []byte
 	// Elements lets the page of a partition lack other elements of some collections, with the same consequences.
 	Elements []row.Elements
+	// Equal lets the page of a partition lack the rows with another value, with the same consequences.
+	Equal *storeapi.Equal
 
 	run       *scanRun // the part of a scan that it reads, or nil
 	settled   bool     // a read at SERIAL since whose beginning all rounds have ended

@@ -14,9 +14,14 @@ var (
 	marginGrowth = sizes.Vary("coordinator.marginGrowth", 8, 2)
 )
 
-// omitDead lets the replicas omit dead entries and elements of collections, if the caller doesn't need them.
+// omitDead lets the replicas omit the dead entries, elements of collections and rows that the caller doesn't need.
 func (r *ReadRequest) omitDead(spec *storeapi.ReadSpec) {
-	spec.Clip, spec.Elements = r.clips(), r.wantedElements()
+	if spec.Clip = r.clips(); r.mayNarrow() {
+		spec.Elements = r.Elements
+		if r.Equal != nil && !spec.OneRow() && fault.EqualRows.Take() { // one row is cheaper from the row cache
+			spec.Equal = r.Equal
+		}
+	}
 	if r.LiveOnly && r.Table.Series == nil && spec.CanOmit() && fault.OmitDead.Take() {
 		spec.OmitDead = storeapi.AllDead
 	}
@@ -29,13 +34,10 @@ func (r *ReadRequest) clips() bool {
 		r.Spec.CanClip() && fault.ClippedHeaders.Take()
 }
 
-// wantedElements returns storeapi.ReadSpec.Elements for a plain read of one partition, and nil for any other.
-func (r *ReadRequest) wantedElements() []row.Elements {
-	if r.Elements == nil || r.Spec.Key == nil || r.Spec.Match != nil || r.Spec.Nearest != nil || r.Snapshot != nil ||
-		r.Level.IsSerial() || r.settled || r.inRound {
-		return nil
-	}
-	return r.Elements
+// mayNarrow reports whether Elements and Equal apply, which they do to a plain read of one partition.
+func (r *ReadRequest) mayNarrow() bool {
+	return r.Spec.Key != nil && r.Spec.Match == nil && r.Spec.Nearest == nil && r.Snapshot == nil &&
+		!r.Level.IsSerial() && !r.settled && !r.inRound
 }
 
 // omittedAlike reports whether all pages lack the same dead entries, and returns the smallest number of them.

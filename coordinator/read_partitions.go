@@ -71,7 +71,7 @@ func (r *ReadRequest) isPlainPartition() bool {
 	s := &r.Spec
 	return s.Key != nil && s.After == nil && s.Match == nil && s.Nearest == nil && s.Local.Columns == nil && s.Samples == 0 &&
 		s.PartitionRows == 0 && !s.Reverse && !s.NoRows && !s.Count && !r.LiveOnly && r.Reduction == nil &&
-		r.Elements == nil && r.Table.View == nil && r.Table.AsOf == 0 && !r.serialLevel().IsSerial() && r.merged() == nil
+		r.Elements == nil && r.Equal == nil && r.Table.View == nil && r.Table.AsOf == 0 && !r.serialLevel().IsSerial() && r.merged() == nil
 }
 
 // travelsWith reports whether two plain reads differ only in their partitions and slices.

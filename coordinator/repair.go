@@ -45,7 +45,7 @@ func (op *readOp) requestPages(omitted, margin int) {
 	candidates := op.mu.candidates
 	op.mu.Unlock()
 	full := op.spec
-	full.PartitionRows, full.NoRows, full.Samples, full.Elements = 0, false, 0, nil
+	full.PartitionRows, full.NoRows, full.Samples, full.Elements, full.Equal = 0, false, 0, nil, nil
 	full.OmitDead = max(0, omitted-margin)
 	full.TimeLimit = min(full.TimeLimit, PageTime(time.Until(op.until)))
 	op.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/nodedb/nodedb/coordinator/view"
 	"github.com/nodedb/nodedb/vnodes"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
+	"github.com/nodedb/nodedb/vnodes/base/fault"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
 	"github.com/nodedb/nodedb/vnodes/storeapi"
@@ -80,6 +81,9 @@ func (v *viewRead) page() (_ []byte, failed error) {
 	requests, err := v.cut(wanted)
 	if err != nil {
 		return nil, err
+	}
+	if len(requests) == 1 && fault.OnePart.Take() {
+		return v.c.readPage(v.ctx, v.until, requests[0])
 	}
 	parts := make([]viewPart, len(requests))
 	for i := range parts {

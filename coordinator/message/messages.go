@@ -158,6 +158,10 @@ func (m *WriteMessage) encodeTo(e *encoder) {
 func (m *ReadMessage) Encode(use func(body []byte)) { encode(m.encodeTo, use) }
 
 func (m *ReadMessage) encodeTo(e *encoder) {
+	if m.Spec.Equal != nil {
+		m.encodeEqual(e)
+		return
+	}
 	if m.Spec.ReadLimit != 0 || m.Spec.TimeLimit != 0 || m.Spec.Elements != nil {
 		m.encodeBounded(e)
 		return
@@ -435,6 +439,13 @@ func (m *WriteMessage) Decode(body []byte) error {
 
 // DecodeRead reads a ReadMessage in place: it aliases body.
 func DecodeRead(body []byte) (*ReadMessage, error) {
+	if len(body) > 0 && body[0] == equalReadVersion {
+		return decodeEqualRead(body)
+	}
+	return decodeUnfilteredRead(body)
+}
+
+func decodeUnfilteredRead(body []byte) (*ReadMessage, error) {
 	if len(body) > 0 && body[0] == boundedReadVersion {
 		return decodeBoundedRead(body)
 	}

@@ -27,6 +27,7 @@ func TestAllOfAReadIsSentExceptLocal(t *testing.T) {
 		{Among: []vnodes.Range{{Start: 1, End: 2}}, Base: 4},
 		{NoRows: true, Count: true, Clip: true},
 		{OmitDead: 5, Elements: []row.Elements{{Column: 2, Start: []byte("a"), End: []byte("b")}}},
+		{Equal: &storeapi.Equal{Column: 2, Value: []byte("a")}, ReadLimit: 5, OmitDead: 5},
 		{RowLimit: 1, PartitionRows: 2, ByteLimit: 3, WorkLimit: 4, ReadLimit: 5, TimeLimit: 6},
 	}
 	for _, want := range specs {

@@ -30,7 +30,7 @@ func (u *unpublishedRows) read(ctx context.Context, asked *coordinator.ReadReque
 	defer budget.Recover(&err, "reading the rows of a large transaction")
 	r := *asked
 	spec := &r.Spec
-	r.OnlyStored, r.Room, r.LiveOnly, r.Reduction, r.Elements = true, nil, false, nil, nil
+	r.OnlyStored, r.Room, r.LiveOnly, r.Reduction, r.Elements, r.Equal = true, nil, false, nil, nil, nil
 	spec.NoRows, spec.Count, spec.Local.Columns, spec.PartitionRows, spec.Local.Also = false, false, nil, 0, nil
 	var index *unpublishedIndex
 	if spec.Match != nil {

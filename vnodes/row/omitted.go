@@ -1,7 +1,8 @@
 package row
 
 // Omitted describes the dead entries that a replica has left out of a page. If Count and Sum are equal in the pages of
-// several replicas, they have omitted the same entries, and the pages can be merged without them.
+// several replicas, they have omitted the same entries, and the pages can be merged without them. Sum may also cover live
+// rows that fail a filter (storeapi.ReadSpec.Equal), which Count doesn't.
 //
 // A page that has omitted something has another version, and a trailer (little-endian):
 //

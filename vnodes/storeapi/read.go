@@ -77,6 +77,9 @@ type ReadSpec struct {
 	// Elements permits large rows to lack the other elements of the collections that it names (row.Narrow). Such pages
 	// can be compared, but not merged.
 	Elements []row.Elements
+	// Equal permits replacing the rows that have another value in a column by their hash (row.Omitted), in a read of
+	// one partition. Such pages can be compared, but not merged.
+	Equal *Equal
 	// OmitDead is how many dead rows and headers, from the first on, the page replaces by their hash (row.Omitted).
 	OmitDead int
 	// Clip leaves out the range tombstones that overlap none of the keys that the page covers. OmitDead implies it.
@@ -129,7 +132,7 @@ func (s *ReadSpec) Scans() bool {
 // OneRow reports whether a read gives one row whole, or nothing: the same bytes whatever its limits and its time are.
 func (s *ReadSpec) OneRow() bool {
 	return s.Key != nil && len(s.Slices) == 1 && s.Slices[0].IsPoint() && !s.NoRows && !s.Count && !s.Reverse && s.After == nil && s.Local.Until == nil &&
-		(s.RowLimit != 1 || len(s.Slices[0].Start) == 0) && s.WorkLimit != 1 && s.WorkLimit != 2 && (s.ByteLimit <= 0 || s.ByteLimit > MaxCachedRow)
+		s.Equal == nil && (s.RowLimit != 1 || len(s.Slices[0].Start) == 0) && s.WorkLimit != 1 && s.WorkLimit != 2 && (s.ByteLimit <= 0 || s.ByteLimit > MaxCachedRow)
 }
 
 // Descending reports whether partitions are read in descending order.

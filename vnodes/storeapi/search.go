@@ -23,6 +23,12 @@ type Between struct {
 	Parts []Between
 }
 
+// Equal is a condition on a regular column of one cell, whose values are equal only if their bytes are.
+type Equal struct {
+	Column row.ColumnID
+	Value  []byte
+}
+
 // Lead is one way to a query's rows: what ReadSpec has as Match and Between.
 type Lead struct {
 	Match   *Match

@@ -134,6 +134,8 @@ rows:
   - {shortcut: column-picking, needs: [events], cql: "SELECT kind, amount, a FROM events"}
   - {shortcut: row-layouts, needs: [events], cql: "SELECT * FROM events"}
   - {shortcut: row-cache, needs: [users], cql: "SELECT * FROM users WHERE id = ?", times: 3000, values: [1000]}
+  - {shortcut: equal-rows, needs: [events], cql: "SELECT * FROM events WHERE p = ? AND kind = 3 ALLOW FILTERING", times: 200, values: [50]}
+  - {shortcut: one-part, needs: [view], cql: "SELECT * FROM by_city WHERE city = ?", times: 500, values: [100]}
   - {shortcut: unchanged-rows, needs: [view], cql: "SELECT * FROM by_city WHERE city = ?", times: 500, values: [100]}
   - {shortcut: async-read, needs: [users], cql: "SELECT * FROM users WHERE id = ?", times: 3000, values: [1000]}
   - {shortcut: own-read, needs: [shop], sql: "SELECT * FROM customers WHERE id = $1", times: 1000, values: [1000]}

@@ -160,9 +160,17 @@ func (c *comparison) differingReplicas(statics bool) {
 		}
 		s := trial{level: consistency.Quorum, node: mix.IntN(3), role: oneOf(mix, "", "reader")}
 		s.Statement = differingQuery(mix, statics)
+		if step%12 == 0 {
+			s.Statement = fmt.Sprintf("SELECT * FROM @ WHERE k = %d AND a = %d ALLOW FILTERING", mix.IntN(12), mix.IntN(3))
+		}
 		s.Options = fmt.Sprintf("page=%s now=%d", oneOf(mix, "4", "20", "5000"), began.Unix()+10000*mix.Int64N(2))
 		check(s)
 	}
+	// A filter repairs the rows that it rejects, too.
+	writeOne(on("lossy", "UPDATE @ SET a = 8 WHERE k = 99 AND c = 0 AND e = 0"))
+	c.must(on("twin", "UPDATE @ SET a = 8 WHERE k = 99 AND c = 0 AND e = 0"))
+	check(trial{Step: Step{Statement: "SELECT * FROM @ WHERE k = 99 AND a = 7 ALLOW FILTERING"}, level: consistency.Quorum})
+	check(trial{Step: Step{Statement: "SELECT * FROM @ WHERE k = 99"}, level: consistency.One})
 	// A narrow read repairs whole rows.
 	check(trial{Step: Step{Statement: "SELECT count(a) FROM @"}, level: consistency.Quorum})
 	check(trial{Step: Step{Statement: "SELECT * FROM @"}, level: consistency.One})

@@ -35,7 +35,7 @@ type reading struct {
 
 func (w *walk) requestFor(spec *storeapi.ReadSpec) coordinator.ReadRequest {
 	req := coordinator.ReadRequest{Level: w.r.params.Level, Table: w.sel.Table, Spec: *spec, Trace: w.r.trace}
-	req.LiveOnly, req.Reduction, req.Elements = w.liveOnly(), w.reduction, w.elements
+	req.LiveOnly, req.Reduction, req.Elements, req.Equal = w.liveOnly(), w.reduction, w.elements, w.equal
 	return req
 }
 

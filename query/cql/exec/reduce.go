@@ -9,6 +9,7 @@ import (
 	"github.com/nodedb/nodedb/query/cql/plan"
 	"github.com/nodedb/nodedb/vnodes/base/budget"
 	"github.com/nodedb/nodedb/vnodes/base/fault"
+	"github.com/nodedb/nodedb/vnodes/base/feature"
 	"github.com/nodedb/nodedb/vnodes/base/sched"
 	"github.com/nodedb/nodedb/vnodes/base/sizes"
 	"github.com/nodedb/nodedb/vnodes/row"
@@ -20,6 +21,9 @@ import (
 func (w *walk) allowReduction(spec *storeapi.ReadSpec) {
 	if w.r.x.direct && w.liveOnly() && w.r.params.Terms == nil && !isGlobal(spec) && fault.ReplicaColumns.Allowed() {
 		w.reduction, w.elements = w.sel.Reduction(&w.r.env), w.sel.Elements(&w.r.env)
+		if w.filters() && w.r.x.Has(feature.EqualRows) {
+			w.equal = w.sel.Equal(&w.r.env)
+		}
 	}
 }
 

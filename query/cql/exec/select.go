@@ -182,8 +182,9 @@ type walk struct {
 	wantKey    bool
 	wantRows   bool // clustering values are looked at
 
-	reduction []byte         // what other nodes may leave out of pages; nil: nothing
-	elements  []row.Elements // what is needed of some collections; nil: all
+	reduction []byte          // what other nodes may leave out of pages; nil: nothing
+	elements  []row.Elements  // what is needed of some collections; nil: all
+	equal     *storeapi.Equal // a filter that all replicas may apply; nil: none
 
 	rank map[string]int // of a system table: the order of the partitions that IN names; nil without
 }

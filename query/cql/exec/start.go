@@ -274,6 +274,7 @@ func (s *startedRead) open(sel *plan.Select) bool {
 	spec.Token, spec.Key = one.Token, one.Key
 	s.read.Level, s.read.Table = s.params.Level, s.walk.sel.Table
 	s.read.LiveOnly, s.read.Reduction, s.read.Elements = s.walk.liveOnly(), s.walk.reduction, s.walk.elements
+	s.read.Equal = s.walk.equal
 	return ok
 }
 

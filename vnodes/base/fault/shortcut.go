@@ -47,6 +47,7 @@ var (
 	ReplicaColumns    = newShortcut("replica-columns")    // other nodes send only the columns that a statement uses
 	ReplicaFilters    = newShortcut("replica-filters")    // they also leave out the rows that fail its filters
 	ReplicaAggregates = newShortcut("replica-aggregates") // they also send partial aggregates instead of rows
+	EqualRows         = newShortcut("equal-rows")         // all replicas send a hash instead of a partition's rows that fail an =
 	Index             = newShortcut("index")              // a secondary index finds the rows
 	IndexIntersection = newShortcut("index-intersection") // a second index rules rows out
 	OnlyTerm          = newShortcut("only-term")          // the one term of a row in a sorted index is built in reused memory
@@ -89,8 +90,11 @@ var (
 	GroupArrays       = newShortcut("group-arrays")       // the common aggregates have arrays instead of a state for each group
 )
 
-// UnchangedRows is the shortcut of views: a row whose partition is as in the page's snapshot is read like any single row.
-var UnchangedRows = newShortcut("unchanged-rows")
+// The shortcuts of materialized views.
+var (
+	UnchangedRows = newShortcut("unchanged-rows") // a row whose partition is as in the page's snapshot is read like any single row
+	OnePart       = newShortcut("one-part")       // a page whose rows all have the same owners is not merged
+)
 
 // PointBatches is the shortcut of writes: an unlogged batch for a series table travels as one batch of points.
 var PointBatches = newShortcut("point-batches")

@@ -18,6 +18,7 @@ const (
 	Logout          Feature = 20 // tokens have numbers, by which a logout ends them
 	ShownLogs       Feature = 20 // a log that served only recovery records when cdc was set
 	CounterNumbers  Feature = 20 // equal numbers name one partition of a schema's counters
+	EqualRows       Feature = 20 // reads with storeapi.ReadSpec.Equal
 )
 
 // What decides the meaning of stored entries of the metadata log, and of backups. These stay for good.

@@ -48,6 +48,21 @@ func (o *omitter) omit(key, value []byte, expired, due int64) {
 	o.add(deadrun.Sum{Count: 1, Hash: h.Sum64(), Expired: expired, Due: due})
 }
 
+// omitsUnequal reports whether a row is left out by ReadSpec.Equal. Its hash and its size still count, so the page
+// ends about where the whole one would, and replicas notice the same differences.
+func (r *reader) omitsUnequal(clustering []byte, v row.View) bool {
+	s := r.spec
+	var cells row.Index
+	cells.Reset(v)
+	cell, ok := cells.Find(s.Equal.Column)
+	if !ok || !cell.LiveAt(s.Now) || bytes.Equal(cell.Value, s.Equal.Value) {
+		return false
+	}
+	r.dead.omitted.Sum += xxhash.Sum64(v) * (xxhash.Sum64(clustering) | 1)
+	r.extraBytes -= len(clustering) + len(v)
+	return true
+}
+
 // noPurge tells when the entries of a table without a horizon are due.
 var noPurge = &row.Purge{Horizon: row.NoDeletion}
 

@@ -217,7 +217,7 @@ type reader struct {
 	cached     *seekableHeader // nil: the cursor reads the header
 	leaf       *rangetree.Leaf // of cached, whose tombstones are in header
 	cost       rangetree.Cost
-	extraBytes int // raises byteLimit within this partition
+	extraBytes int // is added to byteLimit within this partition
 
 	// Where a page goes on inside its first partition: only rows in [from, to) of it are still to come; nil: no bound.
 	resumePrefix []byte
@@ -666,6 +666,9 @@ func (r *reader) row(clustering []byte) (done bool, err error) {
 	if r.raising && len(value) > 0 { // whether a sweep has dropped the write times or not: replicas answer alike
 		r.raised = series.Raise(r.raised[:0], value, r.purge.Horizon)
 		value = r.raised
+	}
+	if r.spec.Equal != nil && r.omitsUnequal(clustering, value) {
+		return r.rowTaken(clustering), nil
 	}
 	if m := r.match; m != nil && !m.Index.Static {
 		if !m.passes(r.partitionKey, clustering, value, r.spec.Now) {
