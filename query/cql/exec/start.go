@@ -205,7 +205,8 @@ var maxKeptRows = sizes.Vary("exec.maxKeptRows", 32<<10, 128)
 func (s *startedRead) release() {
 	s.closeMemory()
 	rows, page := s.walk.output.rows, s.page
-	if cap(rows) > maxKeptRows {
+	if cap(rows) > maxKeptRows { // a large buffer is shared with the workers, and not kept for one small read after another
+		(&Result{Rows: rows, home: &s.x.results, lent: s.walk.lent}).Release()
 		rows = nil
 	}
 	if cap(page) > maxKeptRows {
@@ -339,6 +340,7 @@ func (s *startedRead) result(page []byte, err error) (res *Result, failed error)
 	if err != nil {
 		return nil, ClientError(err)
 	}
+	s.walk.lends = len(page) > maxKeptRows
 	ended, stopped, err := s.walk.take(page)
 	if err == nil && ended && !stopped {
 		err = s.walk.end(nil)
