@@ -14,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/nodedb/nodedb/node/localcluster"
 	"github.com/nodedb/nodedb/vnodes/disk"
 	"github.com/nodedb/nodedb/vnodes/storage"
 )
@@ -198,7 +199,7 @@ func (s *nullSystem) name() string { return "null CQL server" }
 
 func (s *nullSystem) start(ctx context.Context, _ int) (hosts []string, pids []int, err error) {
 	s.cmd = exec.CommandContext(ctx, s.binary, "bench", "null", "--listen", s.addr, fmt.Sprint("--http=", s.http))
-	s.cmd.Stderr = os.Stderr
+	s.cmd.Stderr, s.cmd.SysProcAttr = os.Stderr, localcluster.ChildAttributes()
 	if err := s.cmd.Start(); err != nil {
 		return nil, nil, err
 	}

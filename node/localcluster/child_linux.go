@@ -2,7 +2,7 @@ package localcluster
 
 import "syscall"
 
-// childAttributes make a node die with the process that started it, even when that is killed.
-func childAttributes() *syscall.SysProcAttr {
+// ChildAttributes make a server die with the process that started it, even when that is killed.
+func ChildAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

@@ -4,5 +4,5 @@ package localcluster
 
 import "syscall"
 
-// childAttributes keep a terminal's Ctrl-C from the nodes.
-func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// ChildAttributes keep a terminal's Ctrl-C from the nodes.
+func ChildAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

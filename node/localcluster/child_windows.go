@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// childAttributes keep a terminal's Ctrl-C from the nodes.
-func childAttributes() *syscall.SysProcAttr {
+// ChildAttributes keep a terminal's Ctrl-C from the nodes.
+func ChildAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }
 

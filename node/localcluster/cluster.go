@@ -191,7 +191,7 @@ func (m *Node) Launch() error {
 	cmd := exec.Command(m.cluster.Binary, m.arguments()...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), m.cluster.Env...)
-	cmd.SysProcAttr = childAttributes()
+	cmd.SysProcAttr = ChildAttributes()
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("node %d: %w", m.Index, err)
 	}
