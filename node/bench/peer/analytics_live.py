@@ -1,4 +1,4 @@
-"""Measures queries on tables that are being written, for analytics.py. docs/benchmarks.md describes the method."""
+"""Measures queries on tables that are being written, for analytics.py. ../DESIGN.md describes the method."""
 import contextlib
 import time
 from collections.abc import Callable, Iterable

@@ -1,4 +1,4 @@
-"""Writes the same rows in each way, and prints a line of docs/benchmarks.md for each. Every result's sums are checked.
+"""Writes the same rows in each way, and prints a line for each. Every result's sums are checked.
 
 A cell has the seconds, then the CPU seconds of the servers and the client. Those of the servers include the compactions
 that follow at once. PostgreSQL's are those of the statement's backend.

@@ -1,4 +1,4 @@
-"""Measures a node whose data is ten times its memory. ../RESULTS.md, "Cold disks", has the method and its limits.
+"""Measures a node whose data is ten times its memory. ../DESIGN.md, "peer/cold", has the method and its limits.
 
 Scenarios:
   reads                 read calls on data files, and their bytes, for a point read, a slice and an index lookup

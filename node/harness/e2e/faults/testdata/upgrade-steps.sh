@@ -1,0 +1,314 @@
+#!/usr/bin/env bash
+# Takes one step of the changelog's "Before you upgrade": upgrade-steps.sh NAME runs step_NAME. It requires an empty
+# folder and a network namespace of its own. OLD_BINARY and NEW_BINARY are the two releases.
+set -eEuo pipefail
+trap 'echo "line $LINENO failed" >&2; tail -n 5 ./*.log >&2' ERR
+ip link set lo up
+export PGHOST=127.0.0.1 PGUSER=admin PGDATABASE=app
+binary=$OLD_BINARY flags=()
+
+nodedb() { "$binary" "$@"; }
+cql() { nodedb shell -e "$@"; }
+sql() { psql -X -q -A -t -v ON_ERROR_STOP=1 -v VERBOSITY=verbose -c "$@"; }
+await() { until "$@" >/dev/null 2>&1; do kill -0 "$node" && sleep 0.05; done; }
+
+# is ANSWER COMMAND... requires success, and exactly this output.
+is() {
+	local out
+	out=$("${@:2}")
+	[[ $out == "$1" ]] || { printf '%s\ngot:  %s\nwant: %s\n' "${*:2}" "$out" "$1" >&2 && return 1; }
+}
+
+# says STATUS TEXT COMMAND... requires an exit status, and the text somewhere in the output.
+says() {
+	local out status=0
+	out=$("${@:3}" 2>&1) || status=$?
+	[[ $status == "$1" && $out == *"$2"* ]] || { printf '%s\nstatus %s: %s\nwant %s: %s\n' "${*:3}" $status "$out" "$1" "$2" >&2 && return 1; }
+}
+
+start() {
+	"$binary" start --data data --postgres-port 5432 "${flags[@]}" >>out.log 2>node.log &
+	node=$!
+	await grep 'node is up' node.log
+}
+
+stop() { kill "$node" && wait "$node"; }
+install() { stop && binary=$NEW_BINARY; }
+restart() { start && await grep 'the upgrade is finished' node.log; }
+upgrade() { install && restart; }
+refuses() { says 64 "$1" timeout 20 "$binary" start --data data "${flags[@]}"; }
+
+# begin starts the last release with a database and a keyspace.
+begin() {
+	start
+	cql "CREATE DATABASE app; CREATE KEYSPACE ks"
+}
+
+step_text_parameters() {
+	begin
+	sql "CREATE TABLE t (k int PRIMARY KEY, name text); INSERT INTO t VALUES (1, E'an\\nna'), (2, E'B\\x04\\x01ob')"
+	upgrade
+	is 2 sql "SELECT k FROM t WHERE name ~ '[\x01-\x08]'"
+	sql "UPDATE t SET name = 'Bob' WHERE k = 2"
+	is "" sql "SELECT k FROM t WHERE name ~ '[\x01-\x08]'"
+}
+
+step_replaced_rows() {
+	begin
+	sql "CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a'), (2, 'b')"
+	nodedb backup backups
+	cql "INSERT INTO t (k, v) VALUES (2, 'replaced')" -d app
+	upgrade
+	nodedb restore backups -d app t --as app.public.before
+	is "2|b" sql "SELECT * FROM before EXCEPT SELECT * FROM t"
+}
+
+step_timestamps() {
+	begin
+	sql "CREATE TABLE t (k int PRIMARY KEY, at timestamptz); INSERT INTO t VALUES (1, '2001-02-03Z')"
+	cql "INSERT INTO t (k, at) VALUES (2, 1700000000123)" -d app
+	upgrade
+	is 2 sql "SELECT k FROM t WHERE at < '1971-01-01'"
+	sql "UPDATE t SET at = to_timestamp(extract(epoch FROM at) * 1000) WHERE at < '1971-01-01'"
+	is $'2001-02-03 00:00:00+00\n2023-11-14 22:13:20.123+00' sql "SELECT at FROM t ORDER BY k"
+}
+
+step_dates() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, at timestamp, day date);
+		INSERT INTO ks.t (k, at, day) VALUES (1, '1969-07-20 20:17Z', to_date((timestamp) '1969-07-20 20:17Z'))"
+	upgrade
+	is "1969-07-21" sql "SELECT day FROM t WHERE day <> at::date" -d ks
+	sql "UPDATE t SET day = at::date WHERE day <> at::date" -d ks
+	is "1969-07-20" sql "SELECT day FROM t" -d ks
+}
+
+step_integers() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, n int); INSERT INTO ks.t (k, n) VALUES (1, 2000000000), (2, 2000000000)"
+	says 0 -294967296 cql "SELECT sum(n) FROM ks.t"
+	upgrade
+	says 2 "out of range" cql "SELECT n + n FROM ks.t"
+	says 0 4000000000 cql "SELECT sum(CAST(n AS bigint)) FROM ks.t"
+	says 0 4000000000 cql "SELECT sum(CAST(n AS varint)) FROM ks.t"
+}
+
+step_loaded_files() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, name text)"
+	printf 'k,name\n1,Gda\xf1sk\n2,NA\n' >t.csv # in Windows-1250
+	nodedb load t.csv --table ks.t
+	upgrade
+	says 0 "1,Gdañsk" nodedb unload --table ks.t
+	nodedb load t.csv --table ks.t --overwrite --encoding windows-1250
+	is $'Gdańsk\nNA' sql "SELECT name FROM t ORDER BY k" -d ks
+}
+
+# expire_points leaves two points of ten days ago only in the rollups, and one of today.
+expire_points() {
+	cql "CREATE TABLE ks.cpu (host text, at timestamp, v int, PRIMARY KEY (host, at))
+		WITH series = {'window': '1d', 'keep': '30d', 'rollup': '1h', 'keep_rollup': '730d'}"
+	day=$(date -u -d '10 days ago' +%F)
+	cql "INSERT INTO ks.cpu (host, at, v) VALUES ('a', '$day 01:00Z', 1), ('a', '$day 02:00Z', 2), ('a', '$(date -u +%FT%TZ)', 4)"
+	cql "ALTER TABLE ks.cpu WITH series = {'keep': '2d'}"
+	await is 4 sql "SELECT v FROM cpu" -d ks
+}
+
+total() { sql "SELECT sum(v) FROM cpu WHERE at >= '$day 00:00Z'" -d ks; }
+
+step_deleted_points() {
+	begin
+	expire_points
+	local delete="DELETE FROM ks.cpu WHERE host = 'a' AND at >= '$day 01:00Z' AND at < '$day 02:00Z'"
+	cql "$delete"
+	upgrade
+	is 7 total
+	cql "$delete"
+	is 6 total
+}
+
+step_partial_backups() {
+	begin
+	cql "CREATE ROLE clerk WITH PASSWORD = 'secret' AND LOGIN = true; CREATE TABLE ks.t (k int PRIMARY KEY)"
+	nodedb backup old ks.t
+	upgrade
+	nodedb backup new ks.t
+	says 0 old/ grep -r -a -l '[$]2a[$]' old
+	says 1 "" grep -r -a -l '[$]2a[$]' new
+}
+
+step_open_nodes() {
+	ip address add 192.0.2.1/32 dev lo
+	echo 'listen: 192.0.2.1' >nodedb.yaml
+	flags=(--config nodedb.yaml)
+	start
+	install
+	says 1 open nodedb doctor --config nodedb.yaml
+	refuses allow_insecure
+	echo 'allow_insecure: true' >>nodedb.yaml
+	binary=$OLD_BINARY
+	start
+	upgrade
+}
+
+step_own_ca() {
+	local key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2)
+	openssl req -x509 "${key[@]}" -subj /CN=company -keyout ca.key -out ca.pem
+	openssl req -x509 "${key[@]}" -subj /CN=db1 -keyout node.key -out node.pem -CA ca.pem -CAkey ca.key \
+		-addext basicConstraints=CA:false -addext extendedKeyUsage=serverAuth,clientAuth \
+		-addext subjectAltName=DNS:db1.example.com,IP:127.0.0.1
+	printf '%s\n' 'secure: true' 'tls_ca: ca.pem' 'tls_cert: node.pem' 'tls_key: node.key' 'join: [127.0.0.1]' >nodedb.yaml
+	flags=(--config nodedb.yaml)
+	start
+	stop
+	printf '%s\n' 'require_client_auth: true' 'certificate_roles: true' >>nodedb.yaml
+	binary=$NEW_BINARY
+	refuses db1.example.com
+	echo 'tls_node_names: ["*.example.com"]' >>nodedb.yaml
+	binary=$OLD_BINARY
+	start
+	install
+	refuses certificate_role_names
+	echo 'certificate_role_names: [app]' >>nodedb.yaml
+	restart
+}
+
+step_renamed_settings() {
+	printf '%s\n' "backup_place: $PWD/backups" 'join_without: []' 'http_names: [db.example.com]' 'sql_block_cache_size: 64MiB' \
+		'hot_partition_copy_rate: 0' >nodedb.yaml
+	flags=(--config nodedb.yaml)
+	start
+	install
+	refuses "unknown"
+	sed -i 's/^backup_place/backup_destination/; s/^join_without/ignore_dead_nodes/; s/^http_names/http_allowed_hosts/
+		s/^sql_block_cache_size/sql_columnar_cache_size/; /^hot_partition_copy_rate/d' nodedb.yaml
+	restart
+	says 0 db.example.com nodedb settings http_allowed_hosts
+}
+
+step_private_files() {
+	begin
+	install
+	chmod -R go+rX data
+	restart
+	is "" find data -maxdepth 0 -perm /077
+	tar -c -f copy.tar --warning=no-file-changed data || [[ $? == 1 ]] # 1: a file has changed meanwhile
+}
+
+step_change_readers() {
+	flags=(--authenticator PasswordAuthenticator --authorizer CassandraAuthorizer)
+	start
+	await grep -i password out.log
+	export NODEDB_USERNAME=admin NODEDB_PASSWORD
+	NODEDB_PASSWORD=$(grep -i -m 1 password out.log | awk '{print $NF}')
+	cql "CREATE KEYSPACE ks WITH point_in_time_recovery = true; CREATE TABLE ks.a (k int PRIMARY KEY); CREATE TABLE ks.b (k int PRIMARY KEY);
+		CREATE ROLE reader WITH PASSWORD = 'secret' AND LOGIN = true; GRANT SELECT ON KEYSPACE ks TO reader;
+		INSERT INTO ks.a (k) VALUES (41); INSERT INTO ks.b (k) VALUES (42); ALTER TABLE ks.b WITH cdc = true"
+	upgrade
+	local reader=(--until now --json -u reader -p secret)
+	says 1 "Only superusers may read the change log" nodedb changes ks.a --from earliest "${reader[@]}"
+	says 0 '"k":42' nodedb changes ks.b --from earliest "${reader[@]}"
+	cql "ALTER TABLE ks.a WITH cdc = true"
+	says 0 '"k":41' nodedb changes ks.a --from snapshot "${reader[@]}"
+}
+
+step_upserts() {
+	begin
+	sql "CREATE TABLE t (k int PRIMARY KEY, v int)"
+	cql "UPDATE t SET v = 0 WHERE k = 1; INSERT INTO t (k, v) VALUES (1, 1)" -d app
+	upgrade
+	says 0 23505 curl -s 127.0.0.1:8181/v1/query?database=app -d "INSERT INTO t (k, v) VALUES (1, 2)" -H 'Content-Type: text/plain'
+	cql "UPDATE t SET v = 2 WHERE k = 2" -d app
+	is "1|1" sql "SELECT * FROM t"
+	cql "INSERT INTO t (k, v) VALUES (1, 3) USING UPSERT; UPDATE t USING UPSERT SET v = 4 WHERE k = 2" -d app
+	is $'1|3\n2|4' sql "SELECT * FROM t ORDER BY k"
+	cql "INSERT INTO t (k, v) VALUES (1, 5) ON CONFLICT (k) DO UPDATE SET v = excluded.v" -d app
+	is 5 sql "SELECT v FROM t WHERE k = 1"
+}
+
+step_plain_transactions() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, n int); INSERT INTO ks.t (k, n) VALUES (1, 0), (2, 0)"
+	local first="UPDATE t SET n = n + 1 WHERE k = 1" second="UPDATE t SET n = n + 1 WHERE k = 2"
+	sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
+	upgrade
+	says 1 "must stay in one partition" sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
+	sql "$first" -c "$second" -d ks
+	sql BEGIN -c "SELECT * FROM t" -c COMMIT -c BEGIN -c "INSERT INTO t VALUES (3, 0), (4, 0)" -c COMMIT -d ks
+	cql "ALTER TABLE ks.t WITH transactional_mode = 'full'"
+	await sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
+	is "4|6" sql "SELECT count(*), sum(n) FROM t" -d ks
+}
+
+step_loose_indexes() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, name text); CREATE INDEX ON ks.t (name) USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'};
+		INSERT INTO ks.t (k, name) VALUES (1, 'ann'), (2, 'Ann')"
+	is 1 sql "SELECT k FROM t WHERE name = 'ann' ORDER BY k" -d ks
+	upgrade
+	is $'1\n2' sql "SELECT k FROM t WHERE name = 'ann' ORDER BY k" -d ks
+	is 1 sql "SELECT k FROM t WHERE name::text = 'ann' ORDER BY k" -d ks
+}
+
+step_deletes_of_rollups() {
+	begin
+	expire_points
+	upgrade
+	cql "DELETE FROM ks.cpu WHERE host = 'a' AND at >= '$(date -u -d yesterday +%F) 00:00Z'"
+	is 3 total
+	cql "DELETE FROM ks.cpu WHERE host = 'a'"
+	is "" total
+}
+
+step_nulls_in_files() {
+	begin
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, n int, name text); INSERT INTO ks.t (k, n, name) VALUES (1, 7, 'Ann')"
+	printf 'k,n,name\n1,,NA\n' >t.csv
+	nodedb load t.csv --table ks.t
+	upgrade
+	is "1|7|Ann" sql "SELECT k, n, name FROM t" -d ks
+	nodedb load t.csv --table ks.t --skip-nulls --null NA --null ''
+	is "1|7|Ann" sql "SELECT k, n, name FROM t" -d ks
+	nodedb load t.csv --table ks.t
+	is "1||NA" sql "SELECT k, n, name FROM t" -d ks
+}
+
+step_dropped_tables() {
+	begin
+	cql "CREATE TABLE ks.first (k int PRIMARY KEY); CREATE TABLE ks.second (k int PRIMARY KEY);
+		INSERT INTO ks.first (k) VALUES (1); INSERT INTO ks.second (k) VALUES (1)"
+	upgrade
+	copies() { nodedb undrop | grep -c 'ks[.]'; }
+	cql "DROP TABLE ks.first"
+	await is 1 copies
+	nodedb clearsnapshot --all
+	says 1 0 copies
+	stop
+	echo 'auto_snapshot: false' >nodedb.yaml
+	flags=(--config nodedb.yaml)
+	start
+	cql "TRUNCATE ks.second"
+	says 1 0 copies
+}
+
+step_settings() {
+	start
+	upgrade
+	nodedb settings --local read_request_timeout=7s
+	nodedb settings write_request_timeout=9s
+	stop
+	start
+	says 0 5s nodedb settings read_request_timeout
+	says 0 9s nodedb settings write_request_timeout
+}
+
+step_shell_scripts() {
+	begin
+	printf '%s\n' 'SELECT * FROM ks.missing;' 'SELECT 6 * 7;' >script.cql
+	says 2 42 nodedb shell -f script.cql
+	upgrade
+	says 2 "stopped at the first error" nodedb shell -f script.cql
+	says 2 42 nodedb shell -f script.cql --continue-on-error
+}
+
+"step_$1"
