@@ -48,7 +48,7 @@ func TestEachUpgradeStepHasAScript(t *testing.T) {
 // TestReleasedUpgradeSteps puts a node of the last release into the state of each row, upgrades it, and takes the step.
 func TestReleasedUpgradeSteps(t *testing.T) {
 	needRelease(t)
-	for tool, debian := range map[string]string{"ip": "iproute2", "psql": "postgresql-client", "openssl": "openssl", "curl": "curl"} {
+	for tool, debian := range map[string]string{"ip": "iproute2", "psql": "postgresql-client", "openssl": "openssl"} {
 		e2e.Needs(t, tool, debian)
 	}
 	e2e.NeedsRight(t, "a network namespace", "unshare", "-n", "ip", "link", "set", "lo", "up")

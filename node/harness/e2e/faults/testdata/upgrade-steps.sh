@@ -57,7 +57,7 @@ step_replaced_rows() {
 	begin
 	sql "CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a'), (2, 'b')"
 	nodedb backup backups
-	cql "INSERT INTO t (k, v) VALUES (2, 'replaced')" -d app
+	cql "INSERT INTO app.t (k, v) VALUES (2, 'replaced')"
 	upgrade
 	nodedb restore backups -d app t --as app.public.before
 	is "2|b" sql "SELECT * FROM before EXCEPT SELECT * FROM t"
@@ -66,7 +66,7 @@ step_replaced_rows() {
 step_timestamps() {
 	begin
 	sql "CREATE TABLE t (k int PRIMARY KEY, at timestamptz); INSERT INTO t VALUES (1, '2001-02-03Z')"
-	cql "INSERT INTO t (k, at) VALUES (2, 1700000000123)" -d app
+	cql "INSERT INTO app.t (k, at) VALUES (2, 1700000000123)"
 	upgrade
 	is 2 sql "SELECT k FROM t WHERE at < '1971-01-01'"
 	sql "UPDATE t SET at = to_timestamp(extract(epoch FROM at) * 1000) WHERE at < '1971-01-01'"
@@ -99,7 +99,7 @@ step_loaded_files() {
 	printf 'k,name\n1,Gda\xf1sk\n2,NA\n' >t.csv # in Windows-1250
 	nodedb load t.csv --table ks.t
 	upgrade
-	says 0 "1,Gdañsk" nodedb unload --table ks.t
+	says 0 "1,Gdañsk" nodedb unload - --table ks.t
 	nodedb load t.csv --table ks.t --overwrite --encoding windows-1250
 	is $'Gdańsk\nNA' sql "SELECT name FROM t ORDER BY k" -d ks
 }
@@ -133,8 +133,13 @@ step_partial_backups() {
 	nodedb backup old ks.t
 	upgrade
 	nodedb backup new ks.t
-	says 0 old/ grep -r -a -l '[$]2a[$]' old
-	says 1 "" grep -r -a -l '[$]2a[$]' new
+	hashes_in() { # The last release's command restores all roles that a backup has.
+		cql "DROP TABLE ks.t; DROP ROLE IF EXISTS clerk" >&2
+		"$OLD_BINARY" restore "$1" ks.t --roles >&2
+		sql "SELECT count(salted_hash) FROM system_auth.roles WHERE role = 'clerk'"
+	}
+	is 1 hashes_in old
+	is 0 hashes_in new
 }
 
 step_open_nodes() {
@@ -143,8 +148,8 @@ step_open_nodes() {
 	flags=(--config nodedb.yaml)
 	start
 	install
-	says 1 open nodedb doctor --config nodedb.yaml
-	refuses allow_insecure
+	says 3 "can be reached from other machines" nodedb doctor --config nodedb.yaml
+	refuses --allow-insecure
 	echo 'allow_insecure: true' >>nodedb.yaml
 	binary=$OLD_BINARY
 	start
@@ -160,11 +165,9 @@ step_own_ca() {
 	printf '%s\n' 'secure: true' 'tls_ca: ca.pem' 'tls_cert: node.pem' 'tls_key: node.key' 'join: [127.0.0.1]' >nodedb.yaml
 	flags=(--config nodedb.yaml)
 	start
-	stop
-	printf '%s\n' 'require_client_auth: true' 'certificate_roles: true' >>nodedb.yaml
-	binary=$NEW_BINARY
+	install
 	refuses db1.example.com
-	echo 'tls_node_names: ["*.example.com"]' >>nodedb.yaml
+	printf '%s\n' 'tls_node_names: ["*.example.com"]' 'require_client_auth: true' 'certificate_roles: true' >>nodedb.yaml
 	binary=$OLD_BINARY
 	start
 	install
@@ -179,7 +182,7 @@ step_renamed_settings() {
 	flags=(--config nodedb.yaml)
 	start
 	install
-	refuses "unknown"
+	refuses "is not a setting"
 	sed -i 's/^backup_place/backup_destination/; s/^join_without/ignore_dead_nodes/; s/^http_names/http_allowed_hosts/
 		s/^sql_block_cache_size/sql_columnar_cache_size/; /^hot_partition_copy_rate/d' nodedb.yaml
 	restart
@@ -215,14 +218,14 @@ step_change_readers() {
 step_upserts() {
 	begin
 	sql "CREATE TABLE t (k int PRIMARY KEY, v int)"
-	cql "UPDATE t SET v = 0 WHERE k = 1; INSERT INTO t (k, v) VALUES (1, 1)" -d app
+	cql "UPDATE app.t SET v = 0 WHERE k = 1; INSERT INTO app.t (k, v) VALUES (1, 1)"
 	upgrade
-	says 0 23505 curl -s 127.0.0.1:8181/v1/query?database=app -d "INSERT INTO t (k, v) VALUES (1, 2)" -H 'Content-Type: text/plain'
-	cql "UPDATE t SET v = 2 WHERE k = 2" -d app
+	says 2 "duplicate key" cql "INSERT INTO app.t (k, v) VALUES (1, 2)"
+	cql "UPDATE app.t SET v = 2 WHERE k = 2"
 	is "1|1" sql "SELECT * FROM t"
-	cql "INSERT INTO t (k, v) VALUES (1, 3) USING UPSERT; UPDATE t USING UPSERT SET v = 4 WHERE k = 2" -d app
+	cql "INSERT INTO app.t (k, v) VALUES (1, 3) USING UPSERT; UPDATE app.t USING UPSERT SET v = 4 WHERE k = 2"
 	is $'1|3\n2|4' sql "SELECT * FROM t ORDER BY k"
-	cql "INSERT INTO t (k, v) VALUES (1, 5) ON CONFLICT (k) DO UPDATE SET v = excluded.v" -d app
+	cql "INSERT INTO app.t (k, v) VALUES (1, 5) ON CONFLICT (k) DO UPDATE SET v = excluded.v"
 	is 5 sql "SELECT v FROM t WHERE k = 1"
 }
 
@@ -267,7 +270,7 @@ step_nulls_in_files() {
 	nodedb load t.csv --table ks.t
 	upgrade
 	is "1|7|Ann" sql "SELECT k, n, name FROM t" -d ks
-	nodedb load t.csv --table ks.t --skip-nulls --null NA --null ''
+	nodedb load t.csv --table ks.t --skip-nulls --null NA
 	is "1|7|Ann" sql "SELECT k, n, name FROM t" -d ks
 	nodedb load t.csv --table ks.t
 	is "1||NA" sql "SELECT k, n, name FROM t" -d ks
