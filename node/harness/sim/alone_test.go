@@ -17,8 +17,9 @@ import (
 	"github.com/nodedb/nodedb/vnodes/base/testscale"
 )
 
-// A seed of the whole-product test or of the interleaved SQL runs alone in a process, for two reasons. Sizes are chosen
-// when a process starts. And the runtime's random numbers then don't depend on what ran before, so the seed replays.
+// A seed of a campaign, of the whole-product test or of the interleaved SQL runs alone in a process, for two reasons.
+// Sizes are chosen when a process starts. And the runtime's random numbers then don't depend on what ran before, so the
+// seed replays.
 
 // sizesOf returns the internal sizes of a seed, unless a flag gives them. One seed in seven keeps the defaults.
 func sizesOf(seed uint64) sizes.Choice {

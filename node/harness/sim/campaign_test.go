@@ -1,9 +1,6 @@
 package sim
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"runtime"
@@ -20,8 +17,6 @@ import (
 const (
 	// workerMark begins a worker's line about a seed.
 	workerMark = "SIM "
-	// chunk is how many seeds a worker does before another process takes over.
-	chunk = 10
 	// seedTimeout is how long a seed may take in real time, on a busy machine, before it counts as hung.
 	seedTimeout = 3 * time.Minute
 	// shownOutput is how much of a worker's output is shown when it ended early, in bytes.
@@ -54,21 +49,21 @@ func campaign() int {
 	e := &effort{begun: time.Now(), total: *seeds * uint64(len(chosen()))}
 	e.mu.tallies = map[string]*tally{}
 	type job struct {
-		family      *family
-		first, many uint64
+		family *family
+		seed   uint64
 	}
 	jobs := make(chan job)
 	var workers sync.WaitGroup
 	for range max(1, runtime.NumCPU()) {
 		workers.Go(func() {
 			for j := range jobs {
-				e.add(j.family, runWorker(j.family.name, j.first, j.many, *drop, *steps))
+				e.add(j.family, runInCampaign(j.family, j.seed))
 			}
 		})
 	}
 	for _, f := range chosen() {
-		for s := *seed; s < *seed+*seeds; s += chunk {
-			jobs <- job{f, s, min(chunk, *seed+*seeds-s)}
+		for s := *seed; s < *seed+*seeds; s++ {
+			jobs <- job{f, s}
 		}
 	}
 	close(jobs)
@@ -76,33 +71,30 @@ func campaign() int {
 	return e.summary()
 }
 
-// runWorker runs seeds in a process of their own. One that ends early gives its last seed as failed, with what it printed.
-func runWorker(name string, first, many uint64, drop string, steps int) (list []*report) {
-	var out bytes.Buffer
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(many)*seedTimeout)
-	defer cancel()
-	err := startStill(ctx, []string{"-test.run=^TestSeeds$", "-test.timeout=0", "-worker", "-family", name, "-seed", fmt.Sprint(first), "-seeds", fmt.Sprint(many),
-		"-twice", fmt.Sprint(*twice), "-drop", drop, "-steps", fmt.Sprint(steps), sizes.Current().Argument()}, &out)
-	for line := range strings.Lines(out.String()) {
-		if text, ok := strings.CutPrefix(line, workerMark); ok {
-			r := &report{}
-			if json.Unmarshal([]byte(text), r) == nil {
-				list = append(list, r)
-			}
-		}
+// runWorker runs a seed in a process of its own. If that ends early, the seed has failed with what it printed.
+func runWorker(name string, seed uint64, drop string, steps int) *report {
+	r := &report{Family: name, Seed: seed, Drop: drop, Steps: steps}
+	err := runAlone("TestSeeds", sizes.Current(), r,
+		"-family", name, "-seed", fmt.Sprint(seed), "-seeds", "1", "-drop", drop, "-steps", fmt.Sprint(steps))
+	if err != nil {
+		r.Failures = append(r.Failures, "it ended early: "+err.Error())
 	}
-	if n := uint64(len(list)); n < many {
-		text := out.String()
-		list = append(list, &report{Family: name, Seed: first + n, Drop: drop, Steps: steps,
-			Failures: []string{fmt.Sprintf("it ended early: %v\n%s", err, text[max(0, len(text)-shownOutput):])}})
-		if n+1 < many {
-			list = append(list, runWorker(name, first+n+1, many-n-1, drop, steps)...)
-		}
-	}
-	return list
+	return r
 }
 
-func (e *effort) add(f *family, list []*report) {
+// runInCampaign runs a seed, and a second time if -twice selects it.
+func runInCampaign(f *family, seed uint64) *report {
+	r := runWorker(f.name, seed, *drop, *steps)
+	if r.Twice = again(f, seed); r.Twice {
+		second := runWorker(f.name, seed, *drop, *steps)
+		if r.Seconds, r.CPU = r.Seconds+second.Seconds, r.CPU+second.CPU; second.Hash != r.Hash {
+			r.Failures = append(r.Failures, "it does not repeat itself: compare two files of -story")
+		}
+	}
+	return r
+}
+
+func (e *effort) add(f *family, r *report) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	t := e.mu.tallies[f.name]
@@ -110,13 +102,11 @@ func (e *effort) add(f *family, list []*report) {
 		t = &tally{}
 		e.mu.tallies[f.name] = t
 	}
-	t.reports = append(t.reports, list...)
-	e.mu.done += uint64(len(list))
-	for _, r := range list {
-		if len(r.Failures) > 0 {
-			t.failed = append(t.failed, r)
-			fmt.Printf("FAILED %s seed %d: %s\n  repeat: %s\n", r.Family, r.Seed, strings.Join(r.Failures, "\n"), r.command())
-		}
+	t.reports = append(t.reports, r)
+	e.mu.done++
+	if len(r.Failures) > 0 {
+		t.failed = append(t.failed, r)
+		fmt.Printf("FAILED %s seed %d: %s\n  repeat: %s\n", r.Family, r.Seed, strings.Join(r.Failures, "\n"), r.command())
 	}
 	if time.Since(e.mu.said) > progressEvery {
 		e.mu.said = time.Now()
@@ -230,7 +220,7 @@ func shrink(r *report) *report {
 		if runs++; runs > shrinkRuns {
 			return false
 		}
-		next := runWorker(r.Family, r.Seed, 1, drop, steps)[0]
+		next := runWorker(r.Family, r.Seed, drop, steps)
 		if !alike(next, r) {
 			return false
 		}

@@ -131,6 +131,9 @@ func again(f *family, s uint64) bool {
 
 // TestSeeds runs seeds of the families.
 func TestSeeds(t *testing.T) {
+	if *seeds == 1 {
+		seedRandom(t, *seed)
+	}
 	for _, f := range chosen() {
 		for s := *seed; s < *seed+max(1, *seeds); s++ {
 			r := runSeed(t, scenario{family: f, seed: s, drop: numbers(*drop), steps: *steps, short: *seeds == 0, twice: again(f, s)})
