@@ -22,6 +22,8 @@ const (
 	probePace = 5 * time.Millisecond
 	// mostReplayCosts is what the p99 of requests may rise to while hints are replayed.
 	mostReplayCosts = 2.0
+	// leastMissedWrites take seconds to replay. With fewer, the p99 is of a few requests that meet the node's start.
+	leastMissedWrites = 200_000
 	// steadyFor is how long requests are measured before the fault and after the replay.
 	steadyFor = 15 * time.Second
 	// foregroundRows is how many rows those requests read and write.
@@ -33,7 +35,7 @@ const (
 // request was due. At hintRate, the machine this was made on (2 cores for three nodes and the client) is half idle before.
 func TestAMillionHintsBarelySlowRequests(t *testing.T) {
 	testscale.Require(t, testscale.Campaign)
-	began, writes := begins(), int64(count(1, 1_000_000))
+	began, writes := begins(), int64(max(leastMissedWrites, count(1, 1_000_000)))
 	c := e2e.StartCluster(t, 3)
 	w := newWorkload(t, c)
 	l := newForeground(t, c)
