@@ -127,17 +127,19 @@ step_deleted_points() {
 	is 6 total
 }
 
+# hashes_in BACKUP uses the last release's command, which restores all roles that a backup has.
+hashes_in() {
+	cql "DROP TABLE ks.t; DROP ROLE IF EXISTS clerk" >&2
+	"$OLD_BINARY" restore "$1" ks.t --roles >&2
+	sql "SELECT count(salted_hash) FROM system_auth.roles WHERE role = 'clerk'"
+}
+
 step_partial_backups() {
 	begin
 	cql "CREATE ROLE clerk WITH PASSWORD = 'secret' AND LOGIN = true; CREATE TABLE ks.t (k int PRIMARY KEY)"
 	nodedb backup old ks.t
 	upgrade
 	nodedb backup new ks.t
-	hashes_in() { # The last release's command restores all roles that a backup has.
-		cql "DROP TABLE ks.t; DROP ROLE IF EXISTS clerk" >&2
-		"$OLD_BINARY" restore "$1" ks.t --roles >&2
-		sql "SELECT count(salted_hash) FROM system_auth.roles WHERE role = 'clerk'"
-	}
 	is 1 hashes_in old
 	is 0 hashes_in new
 }
@@ -276,14 +278,15 @@ step_nulls_in_files() {
 	is "1||NA" sql "SELECT k, n, name FROM t" -d ks
 }
 
+copies() { nodedb undrop | grep -c 'ks[.]'; }
+
 step_dropped_tables() {
 	begin
 	cql "CREATE TABLE ks.first (k int PRIMARY KEY); CREATE TABLE ks.second (k int PRIMARY KEY);
 		INSERT INTO ks.first (k) VALUES (1); INSERT INTO ks.second (k) VALUES (1)"
 	upgrade
-	copies() { nodedb undrop | grep -c 'ks[.]'; }
 	cql "DROP TABLE ks.first"
-	await is 1 copies
+	await says 0 ks.first nodedb undrop
 	nodedb clearsnapshot --all
 	says 1 0 copies
 	stop
