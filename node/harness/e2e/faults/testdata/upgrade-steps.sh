@@ -27,7 +27,8 @@ says() {
 }
 
 start() {
-	"$binary" start --data data --postgres-port 5432 "${flags[@]}" >>out.log 2>node.log &
+	: >node.log # or the wait could find the line of the last start
+	"$binary" start --data data --postgres-port 5432 "${flags[@]}" >>out.log 2>>node.log &
 	node=$!
 	await grep 'node is up' node.log
 }
