@@ -234,6 +234,7 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 			"WHERE b.v IS NOT NULL ALLOW FILTERING", c, name), model.Null)
 		r.checkShuffles(via, t)
 		r.checkPaging(via, t)
+		r.checkPartitionFilter(via, t)
 		// Without an index, CQL refuses this query for lack of ALLOW FILTERING.
 		r.checkValues(via, t, chooseSQL+fmt.Sprintf("SELECT p, %s, v FROM %s WHERE v > 0", c, name), 0)
 		r.checkValues(via, t, fmt.Sprintf("SELECT a.p, b.%s, b.v FROM (SELECT DISTINCT p FROM %s) a, "+
@@ -271,6 +272,21 @@ func (r *productRun) checkDerived(via int, t *model.Table) {
 // checkValues runs a query for p, c and v of all rows whose v is above a value.
 func (r *productRun) checkValues(via int, t *model.Table, cql string, above int) {
 	r.checkSelection(via, t, cql, func(v int) bool { return v > above })
+}
+
+// checkPartitionFilter filters a partition by the value of its first row.
+func (r *productRun) checkPartitionFilter(via int, t *model.Table) {
+	stored := t.Read(time.Now(), time.Now())
+	for _, k := range stored.Keys() {
+		if row, _ := stored.Row(k); row[columnV] != 0 {
+			cql := fmt.Sprintf("SELECT p, %s, v FROM %s WHERE p = %d AND v = %d ALLOW FILTERING", t.Clustering, t.FullName(), k.P, row[columnV])
+			rows, view := r.query(via, t, cql)
+			view = maps.Clone(view)
+			maps.DeleteFunc(view, func(other model.Key, _ map[model.Cell][]int) bool { return other.P != k.P })
+			r.compareSelection(via, cql, rows, view, func(v int) bool { return v == row[columnV] })
+			return
+		}
+	}
 }
 
 // checkIndexLookups looks up the value of a few rows.
