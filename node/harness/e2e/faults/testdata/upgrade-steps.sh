@@ -66,22 +66,27 @@ step_replaced_rows() {
 
 step_timestamps() {
 	begin
-	sql "CREATE TABLE t (k int PRIMARY KEY, at timestamptz); INSERT INTO t VALUES (1, '2001-02-03Z')"
-	cql "INSERT INTO app.t (k, at) VALUES (2, 1700000000123)"
+	sql "CREATE TABLE t (k int PRIMARY KEY, at timestamptz); INSERT INTO t VALUES (1, '1965-03-01Z'), (2, '1970-06-01Z')"
+	cql "INSERT INTO app.t (k, at) VALUES (3, 1700000000123); INSERT INTO app.t (k, at) VALUES (4, -1000000000000)"
 	upgrade
-	is 2 sql "SELECT k FROM t WHERE at < '1971-01-01'"
-	sql "UPDATE t SET at = to_timestamp(extract(epoch FROM at) * 1000) WHERE at < '1971-01-01'"
-	is $'2001-02-03 00:00:00+00\n2023-11-14 22:13:20.123+00' sql "SELECT at FROM t ORDER BY k"
+	local wrong="at BETWEEN '1969-12-01Z' AND '1970-03-01Z'"
+	is $'3\n4' sql "SELECT k FROM t WHERE $wrong ORDER BY k"
+	sql "UPDATE t SET at = to_timestamp(extract(epoch FROM at) * 1000) WHERE $wrong"
+	is $'1965-03-01 00:00:00+00\n1970-06-01 00:00:00+00\n2023-11-14 22:13:20.123+00\n1938-04-24 22:13:20+00' sql "SELECT at FROM t ORDER BY k"
 }
 
 step_dates() {
 	begin
-	cql "CREATE TABLE ks.t (k int PRIMARY KEY, at timestamp, day date);
-		INSERT INTO ks.t (k, at, day) VALUES (1, '1969-07-20 20:17Z', to_date((timestamp) '1969-07-20 20:17Z'))"
+	cql "CREATE TABLE ks.t (k int PRIMARY KEY, at timestamp, day date)"
+	local k=0 at wrong="at < '1970-01-01Z' AND day <> (at AT TIME ZONE 'UTC')::date"
+	for at in '1969-07-20 00:00Z' '1969-07-20 23:17Z' '2020-07-20 23:17Z'; do
+		cql "INSERT INTO ks.t (k, at, day) VALUES ($((++k)), '$at', to_date((timestamp) '$at'))"
+	done
 	upgrade
-	is "1969-07-21" sql "SELECT day FROM t WHERE day <> at::date" -d ks
-	sql "UPDATE t SET day = at::date WHERE day <> at::date" -d ks
-	is "1969-07-20" sql "SELECT day FROM t" -d ks
+	export PGTZ=Europe/Berlin
+	is "2|1969-07-21" sql "SELECT k, day FROM t WHERE $wrong" -d ks
+	sql "UPDATE t SET day = day - 1 WHERE $wrong" -d ks
+	is $'1969-07-20\n1969-07-20\n2020-07-20' sql "SELECT day FROM t ORDER BY k" -d ks
 }
 
 step_integers() {
@@ -239,10 +244,13 @@ step_plain_transactions() {
 	sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
 	upgrade
 	says 1 "must stay in one partition" sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
-	sql "$first" -c "$second" -d ks
+	local upsert="INSERT INTO t VALUES (1, 0), (2, 0) ON CONFLICT (k) DO UPDATE SET n = t.n"
+	says 1 "must stay in one partition" sql "$upsert; $upsert" -d ks
+	sql "$first" -c "$second" -c "$upsert" -d ks
 	sql BEGIN -c "SELECT * FROM t" -c COMMIT -c BEGIN -c "INSERT INTO t VALUES (3, 0), (4, 0)" -c COMMIT -d ks
 	cql "ALTER TABLE ks.t WITH transactional_mode = 'full'"
 	await sql BEGIN -c "$first" -c "$second" -c COMMIT -d ks
+	sql "$upsert; $upsert" -d ks
 	is "4|6" sql "SELECT count(*), sum(n) FROM t" -d ks
 }
 
