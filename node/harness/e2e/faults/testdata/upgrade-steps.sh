@@ -78,7 +78,7 @@ step_timestamps() {
 step_dates() {
 	begin
 	cql "CREATE TABLE ks.t (k int PRIMARY KEY, at timestamp, day date)"
-	local k=0 at wrong="at < '1970-01-01Z' AND day <> (at AT TIME ZONE 'UTC')::date"
+	local k=0 at wrong="at < '1970-01-01Z' AND day - 1 = (at AT TIME ZONE 'UTC')::date"
 	for at in '1969-07-20 00:00Z' '1969-07-20 23:17Z' '2020-07-20 23:17Z'; do
 		cql "INSERT INTO ks.t (k, at, day) VALUES ($((++k)), '$at', to_date((timestamp) '$at'))"
 	done
