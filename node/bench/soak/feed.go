@@ -77,7 +77,7 @@ func (f *feed) check(step int) error {
 	}
 	for s, id := range f.model.after(step) {
 		if f.through[s] < id {
-			return fmt.Errorf("%w: the consumer lacks the %s of row %d", errLost, stage(s), f.through[s]+1)
+			return fmt.Errorf("%w, or is over %s late: the consumer lacks the %s of row %d", errLost, patience, stage(s), f.through[s]+1)
 		}
 	}
 	return nil
